@@ -32,6 +32,7 @@ const rootTypes = [
   "JobSubmission",
   "EnvFileValue",
   "SettingChange",
+  "StackView",
   "DeploymentView",
   "DispatchAnswer",
   "Topology",

@@ -27,7 +27,8 @@ func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse
 	if err != nil {
 		return nil, err
 	}
-	if err := errs.First(c.checkControl(snap, old), checkSetting(old, req), c.checkRedeployable(snap, old)); err != nil {
+	err = errs.First(c.checkControl(snap, old), checkSetting(old, req), c.checkRedeployable(snap, old))
+	if err != nil {
 		return nil, err
 	}
 	if req.EnvFiles, err = c.storeChangedEnvFiles(snap, old, req); err != nil {
@@ -98,11 +99,13 @@ func (c *call) storeChangedEnvFiles(snap *state.Snapshot, job *state.Job, req *d
 		}
 
 		items := maps.Clone(f.items)
-		if _, stored := items[name]; req.Secret {
+		_, isItem := items[name]
+		switch {
+		case req.Secret:
 			items[name] = req.Value
-		} else if stored && f.passesAll {
+		case isItem && f.passesAll:
 			delete(items, name)
-		} else { // it is in the env block
+		default: // it is in the env block
 			continue
 		}
 

@@ -19,8 +19,9 @@ func (fixtureSets) Submissions() map[string]fixture {
 			m.h.must(state.RegisterJob{Job: testJob("web", 7), Submission: testText("job {}")})
 			return "web"
 		}, unknown: api.CodeNotFound},
-		"job.setting": {id: jobID, unknown: api.CodeNotFound, prepare: giveEnvFile, body: func(m *matrix) any {
-			index := m.h.snapshot().Job("default", "web").JobModifyIndex
+		"job.setting": {id: jobID, unknown: api.CodeNotFound, body: func(m *matrix) any {
+			m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+			index := m.h.must(state.RegisterJob{Job: testJob("web", 2)}).(state.RegisterJobResult).JobModifyIndex
 			return deploy.SettingChange{Group: "web", AddHost: "web.test", JobModifyIndex: index}
 		}},
 		"job.parse":    {body: func(*matrix) any { return api.JobParseRequest{JobHCL: "job web"} }},

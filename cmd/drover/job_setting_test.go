@@ -73,11 +73,12 @@ func TestSettingsOfDeployedJob(t *testing.T) {
 		h.changeSetting("shop", settingChange{Group: "shop", RemoveHost: "a.test"}, isChanged, "ingress")
 
 		h.changeSetting("shop", settingChange{Tasks: tasks, SetEnv: "MODE", Value: "b"}, isChanged, "MODE")
-		h.changeSetting("shop", settingChange{Tasks: tasks, SetEnv: "MODE", Secret: true}, "already sets", "")
+		h.changeSetting("shop", settingChange{Tasks: tasks, SetEnv: "OLD", Value: "plain"}, isChanged, "OLD")
 		for _, name := range []string{"KEY", "OLD"} {
 			secret := settingChange{Tasks: tasks, SetEnv: name, Value: "sesame", Secret: true}
-			h.changeSetting("shop", secret, isChanged, "template")
+			h.changeSetting("shop", secret, isChanged, "template OLD")
 		}
+		h.pipe("", "job env list shop", 0, "OLD") // the plain value no longer hides it
 		h.changeSetting("shop", settingChange{Tasks: tasks, RemoveEnv: "OLD"}, isChanged, "template")
 		h.wantEnvFile("shop", "shop", "map[KEY:sesame]")
 
@@ -98,9 +99,11 @@ func TestSettingsOfStacks(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
 		const image = ": {image: " + kubeImage
 		h.file(".env", "KEY=first")
-		h.file("compose.yml", "name: shop\nservices:\n  web"+image+", env_file: .env, x-drover: {hosts: [a.test], port: 80}}"+
-			"\n  api"+image+", env_file: .env, expose: [80], labels: ['traefik.http.routers.api.rule=Host(`api.test`)']}")
-		h.pipe("", "apply -f $TMP/compose.yml --detach", 0, "")
+		h.file("compose.yml", "name: shop\nservices:\n  web"+image+
+			", env_file: .env, x-drover: {hosts: [a.test], port: 80}}"+
+			"\n  api"+image+", env_file: .env, expose: [80], "+
+			"labels: ['traefik.http.routers.api.rule=Host(`api.test`)']}")
+		h.pipe("", "apply -f $TMP/compose.yml", 0, "")
 
 		h.changeSetting("shop", settingChange{Group: "web", AddHost: "b.test", Like: "a.test"}, isChanged, "ingress")
 		h.changeSetting("shop", settingChange{Group: "api", AddHost: "c.test", Like: "api.test"}, isChanged, "tags")
@@ -108,19 +111,21 @@ func TestSettingsOfStacks(t *testing.T) {
 		h.changeSetting("shop", secret, isChanged, "template NEW")
 		h.wantEnvFile("shop", "web", "map[KEY:first NEW:sesame]")
 		h.wantEnvFile("shop", "api", "map[KEY:first]")
-		h.pipe("", "stack revert shop 2 --detach", 0, "")
+		h.pipe("", "stack revert shop --to 2", 1, "NEW removed") // the node cannot run containers
 		h.wantEnvFile("shop", "web", "map[KEY:first]")
 
-		h.pipe("", "apply -f $TMP/compose.yml --detach", 0, "")
+		h.pipe("", "apply -f $TMP/compose.yml", 0, "")
 		if job := h.must("job", "inspect", "shop"); strings.Contains(job, "b.test") || strings.Contains(job, "c.test") {
 			t.Errorf("the apply has kept a host name:\n%s", job)
 		}
 
 		h.file("site.yaml", kubeSecret("password: sesame")+kubeConfigMap("a")+kubeWorkload("Deployment", "site")+
-			"---\n{apiVersion: v1, kind: Service, metadata: {name: site}, spec: {selector: {app: site}, ports: [{port: 80}]}}"+
-			"\n---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: site}, spec: {rules: [{host: k.test, "+
-			"http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: site, port: {number: 80}}}}]}}]}}\n")
-		const apply = "apply -f $TMP/site.yaml --stack site --detach"
+			"---\n{apiVersion: v1, kind: Service, metadata: {name: site}, "+
+			"spec: {selector: {app: site}, ports: [{port: 80}]}}"+
+			"\n---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: site}, "+
+			"spec: {rules: [{host: k.test, http: {paths: [{path: /, pathType: Prefix, "+
+			"backend: {service: {name: site, port: {number: 80}}}}]}}]}}\n")
+		const apply = "apply -f $TMP/site.yaml --stack site"
 		h.pipe("", apply, 0, "")
 		applied := h.storedJob("site")
 		tasks := []string{"site/" + applied.TaskGroups[0].Tasks[0].Name}

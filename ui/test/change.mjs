@@ -85,14 +85,12 @@ test("a command is split into words like in a shell", async () => {
 describe("changing a job", () => {
   asDeveloper();
   before(async () => {
-    await call(cluster.url, "PUT", "/v1/var/nomad/jobs/notes", { Items: { OTHER: "kept" } });
     await deployed(cluster.url, notes());
   });
 
   after(async () => {
     await open("");
     await purge(cluster.url, "notes", "fileless", "sweep", "shared");
-    await call(cluster.url, "DELETE", "/v1/var/nomad/jobs/notes");
   });
 
   test("the form changes only what the user has edited", async () => {
@@ -104,18 +102,14 @@ describe("changing a job", () => {
 
     await field("Memory").fill("64MiB");
     await button("Deploy").waitFor({ state: "hidden" });
-    await field("Host name").fill("notes.internal, wiki.internal");
-    await button("Remove OLD").click();
     await button("Review and plan").click();
-    await expectText("no certificate is ordered");
+    await button("Deploy").waitFor();
     await audit("change");
     await button("Deploy").click();
     await page.waitForURL(/jobs\/notes@default/);
 
     const [want] = old.TaskGroups;
     want.Tasks[0].Resources.MemoryMB = 64;
-    want.Tasks[0].Env = { BANNER: "two\nlines" };
-    want.Services[0].Ingress.Hosts.push("wiki.internal");
     const job = await get("job/notes");
     assert.deepEqual([job.Priority, job.TaskGroups], [61, old.TaskGroups]);
     assert.match((await get("job/notes/submission")).Source, /^# ours/);
@@ -131,73 +125,27 @@ describe("changing a job", () => {
     assert.match(await page.locator("dialog[open] option:checked").textContent(), /^v0, notes:1@1{12},/);
   });
 
-  test("a job that has changed meanwhile is refused, and a secret joins the variable's other items", async () => {
-    const addSecret = async (value) => {
-      await open("deploy/notes@default");
-      await button("Add a secret").click();
-      await page.keyboard.type("KEY");
-      await field("Secret value").fill(value);
-      await button("Review and plan").click();
-      await button("Deploy").waitFor();
-    };
-    await addSecret("early");
+  test("a job that has changed meanwhile is refused", async () => {
+    await open("deploy/notes@default");
+    await field("Memory").fill("80MiB");
+    await button("Review and plan").click();
+    await button("Deploy").waitFor();
     await call(cluster.url, "PUT", "/v1/job/notes/scale", { Target: { Group: "worker" }, Count: 1 });
     await button("Deploy").click();
     await expectText("was changed in the meantime");
-
-    await addSecret("");
-    await button("Deploy").click();
-    await expectText("The secret KEY has no stored value");
-
-    await addSecret("correct-horse");
-    await button("Deploy").click();
-    await page.waitForURL(/jobs\/notes@default/);
-    assert.deepEqual((await get("var/nomad/jobs/notes")).Items, { OTHER: "kept", KEY: "correct-horse" });
-    assert.doesNotMatch(JSON.stringify([await get("job/notes"), await get("job/notes/submission")]), /horse/);
     await settled();
   });
 
-  test("a secret in use changes only if the job is accepted", async () => {
-    const deploy = async (text) => {
-      await button("Review and plan").click();
-      await button("Deploy").click();
-      await (text ? expectText(text) : page.waitForURL(/jobs\/notes@default/));
-      return (await get("var/nomad/jobs/notes")).Items;
-    };
-    await open("deploy/notes@default");
-    await field("Secret value").fill("staple");
-    await field("Run before deploying").fill("bin/migrate");
-    assert.equal((await deploy("in separate steps")).KEY, "correct-horse");
-
-    await field("Run before deploying").fill("");
-    const refuse = (route) => route.fulfill({ status: 500, json: { Code: "internal", Message: "the disk is full" } });
-    await page.route(/v1\/jobs\?namespace=default$/, refuse, { times: 1 });
-    assert.equal((await deploy("disk is full")).KEY, "correct-horse");
-
-    await button("Add a secret").click();
-    await page.keyboard.type("NEW");
-    await field("Secret value").last().fill("battery");
-    assert.deepEqual(await deploy(), { OTHER: "kept", KEY: "staple", NEW: "battery" });
-    await settled();
-  });
-
-  test("a secret of another variable is refused, and an edited command keeps its other words", async () => {
+  test("an edited command keeps its other words", async () => {
     const args = ["it's", '"a b" \\', "", "two\nlines", "<b>$HOME</b>", `\${NOMAD_TASK_DIR}`];
     const task = `driver = "docker"
       config {
         image   = "app@sha256:${"1".repeat(64)}"
         command = "run"
         args    = ${JSON.stringify(args)}
-      }
-      secret "app" { path = "nomad/jobs" }
-      env { KEY = "\${secret.app.KEY}" }`;
+      }`;
     await submit(cluster.url, `job "shared" {\ngroup "g" {\ncount = 0\ntask "t" {\n${task}\n}\n}\n}`);
     await open("deploy/shared@default");
-    await field("Secret value").fill("unread");
-    await button("Review and plan").click();
-    await expectText("not in the variable nomad/jobs/shared");
-
-    await field("Secret value").fill("");
     const command = page.locator("form textarea");
     await command.fill(`${await command.inputValue()} -v`);
     await button("Review and plan").click();

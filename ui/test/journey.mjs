@@ -207,11 +207,15 @@ describe("a team runs a site without the CLI", () => {
     await audit("usage");
   });
 
-  step("a host name is added in the form, and is no link while it lacks a certificate", async () => {
+  step("a host name is added in the settings, and is no link while it lacks a certificate", async () => {
+    const jobPage = page.url();
     await follow("Edit");
-    await field("Host name").fill("shop.test, unknown.test");
-    await press("Review and plan");
-    await press("Deploy");
+    await follow("Settings");
+    await press("Add host name…");
+    await field("Host name").fill("unknown.test");
+    await press("Add host name", dialog());
+    await see("Add unknown.test.");
+    await page.goto(jobPage);
     await page.getByRole("region", { name: "Problem" }).getByText("unknown.test has no certificate").waitFor();
     await see("https://unknown.test has no certificate");
     await page.getByRole("link", { name: "https://shop.test" }).waitFor();

@@ -11,6 +11,7 @@ import "./job.mjs";
 import "./jobpage.mjs";
 import "./application.mjs";
 import "./change.mjs";
+import "./application-settings.mjs";
 import "./variables.mjs";
 import "./logspage.mjs";
 import "./search.mjs";

@@ -9,8 +9,9 @@ import { inRegion } from "../format";
 
 export function Action(p: {
   label: string; // button label
+  subject?: string; // completes the label for screen readers, if a list has many such buttons
   title: string; // dialog title, such as "Restart web[0]?"
-  command: string;
+  command: string; // "" if the CLI has no equivalent
   children: ComponentChildren; // description and inputs; mounted only while the dialog is open
   run: () => Promise<unknown>;
   ready?: boolean; // false while required input is missing
@@ -29,7 +30,7 @@ export function Action(p: {
   // Move the focus into the dialog, so that it can be confirmed with the keyboard.
   useEffect(() => {
     if (!open) return;
-    const field = dialog.current?.querySelector<HTMLElement>(":is(.control, .form-row) :is(input, textarea, select)");
+    const field = dialog.current?.querySelector<HTMLElement>(":is(.control, .form-row, .entry) :is(input, textarea, select)");
     (field ?? dialog.current?.querySelector<HTMLElement>(".empty > .buttons button:enabled"))?.focus();
   }, [open]);
   const openDialog = () => {
@@ -52,7 +53,7 @@ export function Action(p: {
   };
   const confirmOnEnter = (e: KeyboardEvent) => {
     if (e.key !== "Enter" || e.isComposing || e.defaultPrevented) return;
-    if (!["text", "number"].includes((e.target as HTMLInputElement).type)) return;
+    if (!["text", "number", "password"].includes((e.target as HTMLInputElement).type)) return;
     e.preventDefault();
     if (!busy && p.ready !== false) void run();
   };
@@ -64,14 +65,15 @@ export function Action(p: {
   return (
     <>
       <button class={p.primary ? "btn primary" : "btn"} onClick={openDialog} disabled={denied !== ""} title={denied}>
-        {p.label}…{denied && <span class="sr"> {denied}</span>}
+        {p.label}…{p.subject && <span class="sr"> {p.subject}</span>}
+        {denied && <span class="sr"> {denied}</span>}
       </button>
       <dialog ref={dialog} aria-label={p.title} onClose={onClose} onKeyDown={confirmOnEnter}>
         {open && (
           <div class="empty">
             <b>{p.title}</b>
             <div class="dialog-body">{p.children}</div>
-            <code class="mono">{inRegion(p.command)}</code>
+            {p.command && <code class="mono">{inRegion(p.command)}</code>}
             {error && (
               <p role="alert" class="failed">
                 {error.message}. {error.next}

@@ -24,6 +24,9 @@ const tlsModes: [string, string][] = [
 /** An input element would remove the line breaks of a value. */
 const rowsFor = (value = "") => (value.includes("\n") ? 4 : undefined);
 
+/** The host names and the environment of an existing job are changed in its application's settings. */
+const isNew = (p: Props) => p.old.image === "";
+
 function field(p: Props, key: keyof ReturnType<typeof problemsOf>) {
   return { ...p.form.bind(key), problem: p.tried && problemsOf(p.form.values, p.old)[key] };
 }
@@ -70,7 +73,7 @@ export function ContainerFields(p: Props) {
         </div>
       </Panel>
       {!p.limited && <Network {...p} />}
-      <Environment {...p} />
+      {isNew(p) && <Environment {...p} />}
       {!p.limited && <Volume {...p} />}
     </>
   );
@@ -91,12 +94,14 @@ function Network(p: Props) {
           />
           <TextField label="Check path" hint="Such as /health. Empty means a TCP check." {...field(p, "check")} />
         </div>
-        <TextField
-          label="Host name"
-          placeholder="shop.example.com"
-          hint="Point its DNS record at any node. Separate several names with commas."
-          {...field(p, "hosts")}
-        />
+        {isNew(p) && (
+          <TextField
+            label="Host name"
+            placeholder="shop.example.com"
+            hint="Point its DNS record at any node. Separate several names with commas."
+            {...field(p, "hosts")}
+          />
+        )}
         {v.hosts.trim() && (
           <SelectField
             label="HTTPS"
@@ -164,13 +169,11 @@ function Environment(p: Props) {
               label={r.secret ? "Secret name" : "Name"}
               value={r.name}
               set={(name) => change(r, { name: name.trim() })}
-              problem={p.tried && envProblem(r, p.form.values, p.old)}
+              problem={p.tried && envProblem(r, p.form.values)}
             />
             <TextField
               label={r.secret ? "Secret value" : "Value"}
               secret={r.secret}
-              rows={r.secret ? undefined : rowsFor(p.old.env[r.id]?.value)}
-              placeholder={r.secret && p.old.env.some((o) => o.secret && o.name === r.name) ? "unchanged" : undefined}
               hint={r.secret ? "Stored encrypted, and not in the job file." : undefined}
               value={r.value}
               set={(value) => change(r, { value })}
@@ -184,7 +187,7 @@ function Environment(p: Props) {
           <button type="button" class="btn" onClick={() => add(false)}>
             Add a setting
           </button>
-          {mayStoreSecrets && !p.limited && (
+          {mayStoreSecrets && (
             <button type="button" class="btn" onClick={() => add(true)}>
               Add a secret
             </button>

@@ -7,7 +7,7 @@ import { splitWords } from "./words";
 export interface EnvRow {
   id: number;
   name: string;
-  value: string; // of a secret: "" keeps the stored value
+  value: string;
   secret: boolean;
 }
 
@@ -63,10 +63,7 @@ export function valuesOf(job: string, g: TaskGroup, t: Task): Values {
     mount: mount?.Destination ?? "",
     capacity: volume ? (volume.CapacityMB ? exactSize(volume.CapacityMB) : "") : defaults.capacity,
     replica: Boolean(volume?.Replicas),
-    env: Object.entries(t.Env ?? {}).map(([name, value], id) => {
-      const secret = value === `\${secret.app.${name}}`;
-      return { id, name, value: secret ? "" : value, secret };
-    }),
+    env: [], // changed under Settings
   };
 }
 
@@ -104,20 +101,18 @@ export function problemsOf(v: Values, old: Values) {
   };
 }
 
-export function envProblem(row: EnvRow, v: Values, old: Values) {
+export function envProblem(row: EnvRow, v: Values) {
   if (v.env.find((r) => r.name === row.name) !== row) return "This name is already used.";
   const pattern = row.secret ? /^[A-Za-z_]\w*$/ : /^[\w.:-]+$/;
-  return !old.env.includes(row) && !pattern.test(row.name) && "Use letters, digits and underscores.";
+  return !pattern.test(row.name) && "Use letters, digits and underscores.";
 }
 
 export const isValid = (v: Values, old: Values) =>
-  !Object.values(problemsOf(v, old)).some(Boolean) && !v.env.some((r) => envProblem(r, v, old));
+  !Object.values(problemsOf(v, old)).some(Boolean) && !v.env.some((r) => envProblem(r, v));
 
 /** Returns settings for only the values that differ, so that the generator keeps everything else. */
 export function settingsOf(v: Values, old: Values): Partial<JobSettings> {
   const ifChanged = <T>(key: keyof Values, value: T) => (v[key] === old[key] ? undefined : value);
-  const names = (of: Values, secret: boolean) => of.env.filter((r) => r.secret === secret).map((r) => r.name);
-  const isOld = (r: EnvRow) => old.env.some((o) => !o.secret && o.name === r.name && o.value === r.value);
   const changesVolume = (["mount", "capacity", "replica"] as const).some((key) => v[key] !== old[key]);
   const volume = {
     Volume: v.mount.trim(),
@@ -136,12 +131,9 @@ export function settingsOf(v: Values, old: Values): Partial<JobSettings> {
     CheckPath: ifChanged("check", v.check.trim()),
     Publish: v.port ? ifChanged("publish", v.publish) : undefined,
     Hosts: without(hostsOf(v), hostsOf(old)).map((host) => host.toLowerCase()),
-    RemoveHosts: without(hostsOf(old), hostsOf(v)),
     TLS: hostsOf(v).length > 0 ? v.tls : "",
-    Env: Object.fromEntries(v.env.filter((r) => !r.secret && !isOld(r)).map((r) => [r.name, r.value])),
-    RemoveEnv: without(names(old, false), names(v, false)),
-    Secrets: without(names(v, true), names(old, true)),
-    RemoveSecrets: without(names(old, true), names(v, true)),
+    Env: Object.fromEntries(v.env.filter((r) => !r.secret).map((r) => [r.name, r.value])),
+    Secrets: v.env.filter((r) => r.secret).map((r) => r.name),
     ...(changesVolume && volume.Volume !== "" && volume),
   };
 }

@@ -2,6 +2,7 @@
 import "../deploy/deploy.css";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiError, read } from "../api";
+import { applicationOfJob, applicationURL } from "../apps/application";
 import { useMissingPermission } from "../auth";
 import { ErrorPanel, Panel } from "../components/common";
 import { fetchPlan, Plan } from "../components/plan";
@@ -16,11 +17,9 @@ import {
 } from "../deploy/existing";
 import { ContainerFields, focusInvalid } from "../deploy/fields";
 import { generate, serviceWarnings } from "../deploy/generate";
-import { planSecrets, readsOtherVariable, secretPath } from "../deploy/secrets";
 import { isValid, serviceOf, settingsOf, type Values, valuesOf } from "../deploy/values";
-import { formatList } from "../format";
 import { jobPath } from "../jobs/address";
-import { ErrorLine, SelectField, toApiError, useForm, useTask } from "../manage/form";
+import { ErrorLine, SelectField, useForm, useTask } from "../manage/form";
 import { editJobURL, jobURL, navigate, parseNamespacedID } from "../router";
 import type { JobGenerateAnswer, JobPlanAnswer, JobView, Task, TaskGroup } from "../types";
 
@@ -58,7 +57,13 @@ export function ChangePage({ id }: { id: string }) {
       </ul>
       <div class="title">
         <h1>Edit {name}</h1>
-        <p>Settings that are not shown here stay as they are.</p>
+        <p>
+          Everything else stays as it is. Host names and the environment are under{" "}
+          <a class="underline" href={applicationURL(applicationOfJob(name, namespace), "settings")}>
+            Settings
+          </a>
+          .
+        </p>
         <a class="btn actions" href={editJobURL(name, namespace)}>
           Edit job file
         </a>
@@ -76,13 +81,10 @@ export function ChangePage({ id }: { id: string }) {
 
 interface Change {
   values: Values;
-  addedSecrets: string[];
   warnings: string[];
   result: JobGenerateAnswer;
   plan: JobPlanAnswer;
 }
-
-const typedSecrets = (v: Values) => v.env.filter((r) => r.secret && r.value !== "");
 
 function ChangeForm({ base, group, task }: { base: Editable; group: TaskGroup; task: Task }) {
   const { job, limited } = base;
@@ -103,16 +105,11 @@ function ChangeForm({ base, group, task }: { base: Editable; group: TaskGroup; t
 
     setChange(undefined);
     void start(async () => {
-      if (typedSecrets(values).length > 0 && readsOtherVariable(job.ID, task)) {
-        const message = `this task's secrets are not in the variable ${secretPath(job.ID)}`;
-        throw new ApiError("invalid", message, "Change them under Variables.");
-      }
-
       const settings = { ...settingsOf(values, old), Group: group.Name, Task: task.Name };
       await checkUnchanged(job);
       const warnings = !service && settings.Port ? await serviceWarnings(job.ID, job.Namespace) : [];
       const result = await generate(changeRequest(base, settings));
-      setChange({ values, addedSecrets: settings.Secrets ?? [], warnings, result, plan: await fetchPlan(result.Job!) });
+      setChange({ values, warnings, result, plan: await fetchPlan(result.Job!) });
     });
   };
   return (
@@ -136,42 +133,16 @@ function ChangeForm({ base, group, task }: { base: Editable; group: TaskGroup; t
   );
 }
 
-/** The new version needs its new secrets to start. Those that may be in use change only once it is accepted. */
-async function applyChange(job: JobView, { values, addedSecrets, result, plan }: Change) {
-  await checkUnchanged(job);
-  const { added, replaced, store } = await planSecrets(job.ID, job.Namespace, typedSecrets(values), addedSecrets);
-  const names = formatList(replaced.map((r) => r.name));
-  const runsCommand = plan.Diff?.length && result.Job!.TaskGroups?.some((g) => g.Tasks?.some((t) => t.BeforeDeploy));
-  if (replaced.length > 0 && runsCommand) {
-    const message = `changing ${names} would restart tasks even if the command before the deployment fails`;
-    throw new ApiError("invalid", message, "Change secrets and other settings in separate steps.");
-  }
-
-  await store(added);
-  await registerChange(job, result);
-  await store(replaced).catch((e) => {
-    const { code, message } = toApiError(e);
-    const next = "Set the value under Variables.";
-    throw new ApiError(code, `the job was submitted, but storing ${names} failed: ${message}`, next);
-  });
-}
-
 function Review({ job, change }: { job: JobView; change: Change }) {
   const { busy, error, start } = useTask();
   const box = useRef<HTMLDivElement>(null);
   useEffect(() => box.current?.focus(), []);
 
-  const secrets = typedSecrets(change.values);
   const warnings = [...change.warnings, ...changeWarnings(job, change.result), ...(change.plan.Warnings ?? [])];
-  if (secrets.length > 0) {
-    warnings.push(
-      `Deploy stores ${formatList(secrets.map((r) => r.name))} in the variable ${secretPath(job.ID)}. ` +
-        "Tasks that read it restart, and a rollback does not restore it.",
-    );
-  }
 
   const deploy = async () => {
-    await applyChange(job, change);
+    await checkUnchanged(job);
+    await registerChange(job, change.result);
     navigate(jobURL(job.ID, job.Namespace));
   };
   return (

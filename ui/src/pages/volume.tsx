@@ -2,18 +2,17 @@
 import { Ago, ErrorPanel, Panel, Summary } from "../components/common";
 import { Status, type State } from "../components/icons";
 import { type Column, Table } from "../components/table";
-import { capitalize, formatBytes, formatDate, formatDuration, formatMiB } from "../format";
+import { capitalize, formatDate, formatDuration } from "../format";
 import { useQuery } from "../live";
 import { Properties } from "../manage/list";
 import { allocURL, jobURL, nodeURL, parseNamespacedID } from "../router";
-import type { CSIClaim, VolumeMember, VolumeSnapshot, VolumeSnapshots, VolumeUser, VolumeView } from "../types";
-import { SnapshotActions, useCanChange, VolumeActions } from "../volumes/actions";
-import { formatCapacity, formatType, namespaceOf, primaryOf, volumePath, VolumeStatus } from "../volumes/common";
+import type { CSIClaim, VolumeMember, VolumeUser, VolumeView } from "../types";
+import { VolumeActions } from "../volumes/actions";
+import { formatCapacity, formatType, formatUsed, primaryOf, volumePath, VolumeStatus } from "../volumes/common";
+import { SnapshotList } from "../volumes/snapshots";
 
 /** The possible loss grows without any event, so the page polls more often than others. */
 const pollInterval = 2_000;
-/** Listing snapshots contacts every node of the volume. */
-const minSnapshotInterval = 2_000;
 
 /** The id has the same form as a job's, "data@default". */
 export function VolumePage({ id }: { id: string }) {
@@ -46,7 +45,11 @@ export function VolumePage({ id }: { id: string }) {
           {v.Pool && <Replication volume={v} />}
           {v.CSI && <Claims claims={[...(v.CSI.Claims ?? []), ...(v.CSI.Abandoned ?? [])]} />}
           <Users users={v.Allocations ?? []} />
-          {v.Pool?.Created && v.Status !== "deleting" && <Snapshots volume={v} />}
+          {v.Pool?.Created && v.Status !== "deleting" && (
+            <Panel title="Snapshots">
+              <SnapshotList volume={v} />
+            </Panel>
+          )}
         </div>
         <Details volume={v} />
       </div>
@@ -158,52 +161,7 @@ function Users({ users }: { users: VolumeUser[] }) {
   );
 }
 
-const nodesOf = (s: VolumeSnapshot) => (s.NodeNames ?? []).join(", ");
-
-const snapshotColumns: Column<VolumeSnapshot>[] = [
-  {
-    title: "Name",
-    cell: (s) => (
-      <>
-        <span class="mono">{s.Name}</span>
-        <small class="narrow">
-          <Ago at={s.Time} /> ago
-        </small>
-      </>
-    ),
-  },
-  { title: "Kind", class: "wide", width: "100px", cell: (s) => s.Kind },
-  { title: "Nodes", class: "wide", width: "140px", tooltip: nodesOf, cell: nodesOf },
-  { title: "Size", class: "wide num", width: "90px", cell: (s) => formatBytes(s.UsedBytes) },
-  { title: "Age", class: "wide num", width: "84px", cell: (s) => <Ago at={s.Time} /> },
-];
-
-function Snapshots({ volume: v }: { volume: VolumeView }) {
-  const path = volumePath(v.Name, namespaceOf(v), "/snapshots");
-  const { data, error } = useQuery<VolumeSnapshots>(path, undefined, minSnapshotInterval);
-  const actions: Column<VolumeSnapshot> = {
-    title: "Actions",
-    hideTitle: true,
-    width: "212px",
-    cell: (s) => <SnapshotActions volume={v} snapshot={s} />,
-  };
-  const columns = useCanChange(v) ? [...snapshotColumns, actions] : snapshotColumns;
-  const snapshots = data?.Snapshots ?? [];
-  return (
-    <Panel title="Snapshots">
-      {snapshots.length > 0 && <Table columns={columns} rows={snapshots} id={(s) => s.ID + s.Name} />}
-      {data && snapshots.length === 0 && <p class="empty">No snapshots.</p>}
-      {(error ? [error.message] : (data?.Warnings ?? [])).map((warning) => (
-        <Summary key={warning} state="blocked">
-          The list may be incomplete: {warning}.
-        </Summary>
-      ))}
-    </Panel>
-  );
-}
-
 function Details({ volume: v }: { volume: VolumeView }) {
-  const used = v.Pool?.Created ? primaryOf(v)?.Status : undefined;
   const schedules = (v.Pool?.Policy.Snapshots ?? []).map(
     (s) => `${s.Cron ? `${s.Cron} UTC` : `every ${formatDuration((s.Every ?? 0) / 1e6)}`}, keep ${s.Keep}`,
   );
@@ -215,7 +173,7 @@ function Details({ volume: v }: { volume: VolumeView }) {
     ["Plugin", v.CSI?.PluginID],
     ["External ID", v.CSI?.ExternalID],
     ["Capacity", formatCapacity(v) || "not enforced"],
-    ["Used", used && formatMiB(used.UsedMB ?? 0) + (used.Full ? " (full)" : "")],
+    ["Used", formatUsed(v) + (primaryOf(v)?.Status.Full ? " (full)" : "")],
     ["Snapshots", schedules.join("; ")],
     ["Access modes", v.AccessModes?.join(", ")],
     ["Shared with", v.SharedWith?.join(", ")],

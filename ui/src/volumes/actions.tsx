@@ -52,11 +52,13 @@ export function VolumeActions({ volume: v }: { volume: VolumeView }) {
   );
 }
 
-function TakeSnapshot({ volume: v }: { volume: VolumeView }) {
+export function TakeSnapshot({ volume: v }: { volume: VolumeView }) {
   const [name, setName] = useState("");
   return (
     <Action
       label="Take snapshot"
+      capability="volume:write"
+      namespace={namespaceOf(v)}
       title={`Take a snapshot of ${v.Name}`}
       command={command("snapshot create", v, name && shellQuote(name))}
       onOpen={() => setName("")}

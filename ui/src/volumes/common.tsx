@@ -41,6 +41,8 @@ export const primaryOf = (v: VolumeView) => v.Pool?.Members?.find((m) => m.Role 
 export const formatCapacity = (v: VolumeView) =>
   v.Pool ? formatMiB(v.Pool.CapacityMB) : v.CSI && v.Capacity ? formatBytes(v.Capacity) : "";
 
+export const formatUsed = (v: VolumeView) => (v.Pool?.Created ? formatMiB(primaryOf(v)?.Status.UsedMB ?? 0) : "");
+
 const formatUsers = (v: VolumeView) => [...new Set((v.Allocations ?? []).map((a) => a.JobID))].join(", ");
 
 export const volumeColumns = {

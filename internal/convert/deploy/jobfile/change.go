@@ -26,8 +26,8 @@ func changeSetting(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGene
 		return nil, err
 	}
 
-	file, _, err := e.load(req.Submission)
-	if e.err = err; err != nil { // the edits go to a block outside any file
+	var file *hclwrite.File
+	if file, _, e.err = e.load(req.Submission); e.err != nil { // the edits go to a block outside any file
 		e.jobBlock = block{hclwrite.NewBlock("job", nil), e}
 	}
 
@@ -102,7 +102,9 @@ func isEnvFile(t state.Template) bool {
 }
 
 // isForeignEnvFile reports whether a template has the label of an env file, but not the path of a stored one.
-func isForeignEnvFile(t state.Template) bool { return isEnvFile(t) && deploy.EnvFilesIn(t.EmbeddedTmpl) == nil }
+func isForeignEnvFile(t state.Template) bool {
+	return isEnvFile(t) && deploy.EnvFilesIn(t.EmbeddedTmpl) == nil
+}
 
 // changeEnv sets or removes an environment variable in the tasks.
 func (e *editor) changeEnv(c *deploy.SettingChange) error {
@@ -125,12 +127,12 @@ func (e *editor) changeEnv(c *deploy.SettingChange) error {
 			return fmt.Errorf("task %s does not set %.100s in its env block or env file", id, name)
 		case c.RemoveEnv != "":
 			e.RemoveEnv = []string{name}
-		case c.Secret && set:
-			return fmt.Errorf("task %s already sets %s; remove that value first", id, name)
 		case !c.Secret:
 			e.Env = map[string]string{name: c.Value}
 		case listsItems(e.task):
 			e.Env = map[string]string{name: "${" + state.SecretPrefix + envFileLabel + "." + name + "}"}
+		default: // the env block would hide the secret
+			e.RemoveEnv = []string{name}
 		}
 
 		if changesFile && slices.ContainsFunc(e.task.Templates, isForeignEnvFile) {

@@ -72,7 +72,8 @@ func (e *editor) changeRouters(tags []string, h hostChange) ([]string, error) {
 		}
 		router, old := m[1], m[2]
 		option := func(name string) func(string) bool {
-			return func(tag string) bool { return strings.HasPrefix(strings.ToLower(tag), strings.ToLower(router+name)) }
+			prefix := strings.ToLower(router + name)
+			return func(tag string) bool { return strings.HasPrefix(strings.ToLower(tag), prefix) }
 		}
 
 		text, ok := h.applyToRule(old)

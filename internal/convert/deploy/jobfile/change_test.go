@@ -26,7 +26,9 @@ func webWith(t *testing.T, blocks string) *version {
 		"\ntask \"web\" {\ndriver = \"docker\"\nconfig {\nimage = \"shop:1\"\n}\n}\n}\n}\n")
 }
 
-func service(body string) string { return "service {\nname = \"web\"\nport = \"80\"\n" + body + "\n}\n" }
+func service(body string) string {
+	return "service {\nname = \"web\"\nport = \"80\"\n" + body + "\n}\n"
+}
 
 // tagged returns a service with tags, in which "R." starts those of a router and ' quotes a value.
 func tagged(tags ...string) string {
@@ -51,9 +53,11 @@ func TestHostChanges(t *testing.T) {
 		"one of two":    {routed(`hosts = ["a.io", "c.io"]` + options), remove, routed(`hosts = ["c.io"]` + options)},
 		"last":          {routed(`hosts = ["a.io"]`), remove, service("")},
 		"first":         {service(""), first, routed(public)},
-		"first service": {port, first, port + "service {\nname = \"shop\"\nport = \"http\"\ningress {\n" + public + "\n}\n}"},
+		"first service": {port, first,
+			port + "service {\nname = \"shop\"\nport = \"http\"\ningress {\n" + public + "\n}\n}"},
 		"every router keeps its priority": {
-			tagged("R.w.rule=Host('a.io')", "R.x.rule=Host('a.io') && Path('/x')", "R.x.priority=9", "R.y.rule=Host('c.io')"),
+			tagged("R.w.rule=Host('a.io')", "R.x.rule=Host('a.io') && Path('/x')", "R.x.priority=9",
+				"R.y.rule=Host('c.io')"),
 			add,
 			tagged("R.w.rule=Host('a.io') || Host('b.io')", "R.w.priority=12",
 				"R.x.rule=(Host('a.io') || Host('b.io')) && Path('/x')", "R.x.priority=9", "R.y.rule=Host('c.io')"),
@@ -102,7 +106,7 @@ func TestRefusedHostChanges(t *testing.T) {
 		{tagged("traefik.enable=true"), first, "already has routes"},
 		{"", first, "has no port"},
 		{"network {\nport \"a\" {}\nport \"b\" {}\n}", first, "ports of web: a, b"},
-		{routed("hosts = [\"a.io\"]\ntls = \"auto\""), change{AddHost: "b.lan", Like: "a.io"}, "cannot get a certificate"},
+		{routed("hosts = [\"a.io\"]\ntls = \"auto\""), change{AddHost: "b.lan", Like: "a.io"}, "cannot get a"},
 		{routed("hosts = [\"a.io\"]\nmiddlewares = [\"staff\"]"), remove, "last host name"},
 		{tagged(router, "R.w.middlewares=staff"), remove, "last host name"},
 		{tagged(router, "R.x.rule=HostRegexp('a.+') && Path('/admin')"), add, "does not list its host names"},
@@ -127,7 +131,8 @@ func TestChangeWithoutEditableFile(t *testing.T) {
 		t.Errorf("got the hosts %s, the source %v and the warnings %q", hosts, got.Submission, got.Warnings)
 	}
 
-	secret := change{Tasks: []string{"web/web"}, SetEnv: "KEY", Secret: true, EnvFiles: map[string]string{"web/web": "p"}}
+	secret := change{Tasks: []string{"web/web"}, SetEnv: "KEY", Secret: true}
+	secret.EnvFiles = map[string]string{"web/web": "p"}
 	if _, err := tryChange(old, secret); !strings.Contains(fmt.Sprint(err), "a secret cannot be added") {
 		t.Errorf("got %v for a secret", err)
 	}

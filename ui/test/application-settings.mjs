@@ -1,0 +1,114 @@
+// The Settings and Data tabs of applications, as developer@shop.
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { startApplications } from "./applications-data.mjs";
+import { auditTab } from "./audit.mjs";
+import { call, waitUntil } from "./cluster.mjs";
+import { newPage } from "./fixtures.mjs";
+import { importSource } from "./source.mjs";
+
+test("the values of templates are listed with their variables", async () => {
+  const { envValuesOf } = await importSource("apps/envvalues.ts");
+  const Templates = [
+    '{{ with nomadVar "app/db" }}USER={{ .user }}\nURL=db?ssl=1{{ end }}',
+    '{{ droverSecretEnv "extra" true "extra" "MAYBE" "k" }}{{ droverSecretEnvAll "extra" true "" }}',
+    '{{ droverSecretEnv "unused" false "unused" }}',
+  ].map((EmbeddedTmpl) => ({ EmbeddedTmpl, Envvars: true }));
+  const values = envValuesOf({ ID: "j", TaskGroups: [{ Name: "g", Tasks: [{ Name: "t", Templates }] }] });
+  const got = values.map((v) => `${v.name}:${v.source.paths}`);
+  assert.deepEqual(got, ["USER:app/db", "URL:app/db", "MAYBE:extra", ":extra"]);
+});
+
+describe("the settings and data of an application", () => {
+  let cluster, page;
+  const failures = [];
+  before(async () => {
+    cluster = await startApplications(["shop", "blog", "search"], { names: ["ams-01"] });
+    page = await newPage(cluster.url, cluster.developer);
+    page.on("response", async (r) => {
+      if (r.status() === 403) failures.push(`refused: ${r.url()}`);
+      if ((await r.text().catch(() => "")).includes("not-for-pages")) failures.push(`a secret in ${r.url()}`);
+    });
+  });
+  after(async () => {
+    await page?.context().close();
+    await cluster?.close();
+  });
+
+  const open = (name, tab, on = page) => on.goto(`${cluster.url}/ui/applications/${name}@shop/${tab}`);
+  const get = (path) => call(cluster.url, "GET", `/v1/${path}?namespace=shop`);
+  const dialog = () => page.locator("dialog[open]");
+  const expectText = (text) => page.locator("main").getByText(text).first().waitFor();
+  const envFilePath = async (job) => /nomad\/jobs\/[\w/-]+/.exec(JSON.stringify(await get(`job/${job}`)))[0];
+  const envFile = async (job) => (await get(`var/${await envFilePath(job)}`)).Items;
+
+  async function submit(button, fields = {}) {
+    await page.getByRole("button", { name: button }).first().click();
+    for (const [label, value] of Object.entries(fields)) await dialog().getByLabel(label, { exact: true }).fill(value);
+    await dialog().locator(".btn.primary").click();
+  }
+  const deployed = (summary) => expectText(`${summary}. The release has been deployed.`);
+
+  test("a host name is added and removed, and another application's is refused", async () => {
+    const allocations = async () => (await get("job/shop/allocations")).map((a) => a.ID).sort();
+    const running = await allocations();
+    await open("shop", "settings");
+    await expectText("The next apply overrides");
+    await submit("Add host name…", { "Host name": "blog.example.com" });
+    await dialog().getByRole("alert").waitFor();
+    await dialog().getByText("The next apply overrides").waitFor();
+    assert.deepEqual(await auditTab(page, "application-settings"), []);
+
+    await dialog().getByLabel("Host name").fill("store.example.com");
+    await dialog().locator(".btn.primary:enabled").waitFor();
+    await page.keyboard.press("Enter");
+    await deployed("Add store.example.com");
+    await submit("Remove… shop.example.com");
+    await deployed("Remove shop.example.com");
+    const web = (await get("job/shop")).TaskGroups.find((g) => g.Name === "web");
+    assert.deepEqual(web.Services.flatMap((s) => s.Ingress?.Hosts ?? []), ["store.example.com"]);
+    assert.deepEqual(await allocations(), running);
+  });
+
+  test("secrets and plain values change one at a time", async () => {
+    await open("blog", "settings");
+    await submit("Remove… SMTP_URL");
+    await expectText("Remove SMTP_URL. The release");
+    await submit("Change… ADMIN_PASSWORD", { "New value": "not-for-pages-2" });
+    await expectText("Change ADMIN_PASSWORD. The release");
+    await submit("Add value…", { Name: "API_KEY", Value: "not-for-pages-3" });
+    await expectText("Add API_KEY. The release");
+    assert.deepEqual(await envFile("blog"), { ADMIN_PASSWORD: "not-for-pages-2", API_KEY: "not-for-pages-3" });
+
+    await submit("Change… THEME", { "New value": "green" });
+    await expectText("Change THEME. The release");
+    assert.deepEqual((await get("job/blog")).TaskGroups[0].Tasks[0].Env, { THEME: "green" });
+  });
+
+  test("a Kubernetes secret changes in its variable", async () => {
+    await open("search", "settings");
+    await submit("Change… API_KEY", { "New value": "not-for-pages-4" });
+    await expectText("The value is stored");
+    assert.deepEqual(await auditTab(page, "application-environment"), []);
+    assert.deepEqual((await get("var/secrets/search")).Items, { "api-key": "not-for-pages-4" });
+  });
+
+  test("the Data tab shows mounts, snapshots and the missing backup", async () => {
+    await open("shop", "data");
+    await expectText("in db at /var/lib/postgresql/data");
+    await expectText("Backups are not set up");
+    await page.getByRole("cell", { name: "before release v2", exact: true }).waitFor();
+    await submit("Take snapshot…", { "Name (optional)": "friday" });
+    await waitUntil("it is listed", () => page.getByRole("cell", { name: "friday" }).count());
+    assert.deepEqual(await auditTab(page, "application-data"), []);
+    assert.deepEqual(failures, []);
+  });
+
+  test("a viewer sees the settings, but cannot change them", async (t) => {
+    const tab = await newPage(cluster.url, cluster.viewer);
+    t.after(() => tab.context().close());
+    await open("blog", "settings", tab);
+    await tab.getByText("not available to your token").waitFor();
+    assert.equal(await tab.locator(".app-settings button:enabled").count(), 0);
+  });
+});
