@@ -73,6 +73,14 @@ func (e *editor) editedSource(file *hclwrite.File, old *state.Submission) (*stat
 	return &edited, declared
 }
 
+// blockOfGroup returns the block that contains a group's tasks. A task outside any group has a group of its name.
+func (e *editor) blockOfGroup(name string) block {
+	if len(e.jobBlock.all("task", name)) == 1 {
+		return e.jobBlock
+	}
+	return e.jobBlock.existing("group", name)
+}
+
 // findTask returns the task GROUP/TASK, or nil.
 func findTask(j *state.Job, name string) *state.Task {
 	for i, g := range j.TaskGroups {
@@ -118,7 +126,7 @@ func (e *editor) changeEnv(c *deploy.SettingChange) error {
 			return fmt.Errorf("job %q has no task %.100q", e.job.ID, id)
 		}
 		group := strings.TrimSuffix(id, "/"+e.task.Name)
-		e.taskBlock = e.jobBlock.existing("group", group).existing("task", e.task.Name)
+		e.taskBlock = e.blockOfGroup(group).existing("task", e.task.Name)
 
 		path, changesFile := c.EnvFiles[id]
 		e.Env, e.RemoveEnv = nil, nil

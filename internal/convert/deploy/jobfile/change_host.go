@@ -68,7 +68,7 @@ func (e *editor) changeHost(c *deploy.SettingChange) error {
 	if e.group = e.job.Group(c.Group); e.group == nil {
 		return fmt.Errorf("job %q has no group %.100q", e.job.ID, c.Group)
 	}
-	e.groupBlock = e.jobBlock.existing("group", c.Group)
+	e.groupBlock = e.blockOfGroup(c.Group)
 
 	var h hostChange
 	h.added, _ = rule.ParseHost(c.AddHost) // "" if it is invalid

@@ -137,3 +137,11 @@ func TestChangeWithoutEditableFile(t *testing.T) {
 		t.Errorf("got %v for a secret", err)
 	}
 }
+
+func TestChangeOfTaskOutsideGroup(t *testing.T) {
+	old := written(t, "job \"shop\" {\ntask \"web\" {\ndriver = \"docker\"\nconfig {\nimage = \"shop:1\"\n}\n}\n}\n")
+	got, err := tryChange(old, change{Tasks: []string{"web/web"}, SetEnv: "MODE", Value: "b"})
+	if err != nil || got.Submission == nil || !strings.Contains(got.Submission.Source, `MODE = "b"`) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
