@@ -178,6 +178,7 @@ func Routes() []Route {
 		stackRoutes(),
 		stackSourceRoutes(),
 		applicationRoutes(),
+		releaseRoutes(),
 		deploymentRoutes(),
 		evaluationRoutes(),
 		allocRoutes(),

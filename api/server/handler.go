@@ -35,6 +35,7 @@ func routes() ([]route, error) {
 		stackHandlers(),
 		stackSourceHandlers(),
 		applicationHandlers(),
+		releaseHandlers(),
 		allocHandlers(),
 		logHandlers(),
 		serviceHandlers(),

@@ -75,12 +75,9 @@ func (d *Difference) WriteRevert(w io.Writer) (listed bool) {
 
 // WarnOfNewerData names the groups with revert_data whose image a revert changes. Without --data they keep their data.
 func (d *Difference) WarnOfNewerData(w io.Writer) {
-	for _, g := range d.before.TaskGroups {
-		changesImage := func(c jobchange.Change) bool { return c.Group == g.Name && c.Kind == jobchange.KindImage }
-		if g.Update.RevertData && g.KeepsData() && slices.ContainsFunc(d.Settings, changesImage) {
-			fmt.Fprintf(w, "Warning: group %q of job %q gets another image, which may not read its current data. To "+
-				"restore the data too, revert with --data.\n", g.Name, d.before.ID)
-		}
+	for _, group := range jobchange.NewerData(d.before, d.Settings) {
+		fmt.Fprintf(w, "Warning: group %q of job %q gets another image, which may not read its current data. To "+
+			"restore the data too, revert with --data.\n", group, d.before.ID)
 	}
 }
 

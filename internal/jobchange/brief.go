@@ -1,0 +1,66 @@
+package jobchange
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/state"
+)
+
+// maxBriefValue is the length of the longest value of KindOther that Brief keeps.
+const maxBriefValue = 100
+
+// Brief returns changes without the values of the environment, the paths of variables and the contents of files.
+func Brief(changes []Change) []Change {
+	changes = slices.Clone(changes)
+	for i := range changes {
+		c := &changes[i]
+		if c.Kind == KindCount {
+			c.Setting = strings.TrimSuffix(c.Setting, "count") + "replicas"
+		}
+		if showsValues(*c) {
+			continue
+		}
+
+		switch {
+		case c.Note != "":
+		case c.Old == "":
+			c.Note = "added"
+		case c.New == "":
+			c.Note = "removed"
+		default:
+			c.Note = "changed"
+		}
+		c.Old, c.New = "", ""
+	}
+	return changes
+}
+
+func showsValues(c Change) bool {
+	_, setting, hasPrefix := strings.Cut(c.Setting, ": ")
+	if !hasPrefix {
+		setting = c.Setting
+	}
+
+	switch values := c.Old + c.New; c.Kind {
+	case KindEnv, KindEnvFile:
+		return false
+	case KindSecret:
+		return setting == "secret" // its values are names
+	case KindOther:
+		isText := strings.HasPrefix(setting, "file ") || strings.Contains(values, "\n")
+		return !isText && values != present && max(len(c.Old), len(c.New)) <= maxBriefValue
+	}
+	return true
+}
+
+// NewerData returns the groups with revert_data whose image changes. That image may not read their current data.
+func NewerData(before *state.Job, changes []Change) (groups []string) {
+	for _, g := range before.TaskGroups {
+		changesImage := func(c Change) bool { return c.Group == g.Name && c.Kind == KindImage }
+		if g.Update.RevertData && g.KeepsData() && slices.ContainsFunc(changes, changesImage) {
+			groups = append(groups, g.Name)
+		}
+	}
+	return groups
+}
