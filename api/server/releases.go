@@ -60,7 +60,8 @@ func listReleases(c *call, snap *state.Snapshot) (*appview.ReleaseList, error) {
 	out := &appview.ReleaseList{Releases: []appview.Release{}}
 	if h.stack != nil { // rollbacks, scaling and edits of single jobs create no version of their stack
 		drift := h.release(state.StackVersion{Version: h.versions[0].Version, Jobs: h.current}, h.versions)
-		if drift.Drift = true; len(drift.Changes) > 0 {
+		drift.Drift = true
+		if len(drift.Changes) > 0 {
 			out.Releases = append(out.Releases, drift)
 		}
 	}
@@ -124,7 +125,8 @@ func (h *releaseHistory) addOutcome(r *appview.Release, j *state.Job) {
 		state.VerdictAwaitingPromotion, state.VerdictPaused, state.VerdictOverdue, state.VerdictFailed,
 	}
 	if v := verdict.OfDeployment(j.Rollout); slices.Index(worse, v.Code) > slices.Index(worse, r.Verdict.Code) {
-		if r.Verdict = v; h.stack != nil && j.ID != h.stack.Name && v.Reason != "" {
+		r.Verdict = v
+		if h.stack != nil && j.ID != h.stack.Name && v.Reason != "" {
 			r.Verdict.Reason = fmt.Sprintf("%s: %s", j.ID, v.Reason)
 		}
 	}

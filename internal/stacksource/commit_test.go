@@ -21,7 +21,8 @@ func TestRunningCommit(t *testing.T) {
 		}
 	}
 	apply := func(commit, image string) state.Command {
-		cmd := state.ApplyJobs{Namespace: "default", Stack: "shop", Jobs: []state.AppliedJob{{Job: job("web", image, 1)}}}
+		cmd := state.ApplyJobs{Namespace: "default", Stack: "shop"}
+		cmd.Jobs = []state.AppliedJob{{Job: job("web", image, 1)}}
 		cmd.Source = &state.SourceApply{Term: snap.LeadTerm(), Run: state.SourceRun{Commit: commit},
 			SettingsIndex: snap.StackSource("default", "shop").SettingsIndex}
 		if k := snap.Stack("default", "shop"); k != nil {

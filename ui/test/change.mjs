@@ -195,7 +195,7 @@ describe("changing a job", () => {
     await submit(cluster.url, notes({ tag: 3, task, config: 'stdout = "adding a column"' }));
     await panel.getByText("has not finished").waitFor();
     await region("Output").getByText("adding a column").waitFor();
-    await region("Versions").getByText("notes:3@333333333333", { exact: true }).waitFor();
+    await region("Versions").locator("ins", { hasText: "notes:3" }).waitFor();
     await button("More actions").click();
     await audit("job-before");
   });

@@ -28,14 +28,13 @@ test("versions show their changes, and can be reverted after a preview", async (
   await deploy("reverted", { memory: 64, update });
   await deploy("reverted", { memory: 96, update });
   await open("jobs/reverted@default");
-  await page.locator(".versions summary").first().click();
-  await expectText("memory", ".versions .diff");
-  await page.locator(".versions summary").last().click();
-  await page.getByRole("button", { name: "Revert…" }).click();
-  await expectText("1 allocation will be updated in place.", "dialog[open]");
+  await expectText("memory", ".releases .diff");
+  await page.locator(".releases summary").last().click();
+  await page.locator(".releases").getByRole("button", { name: "Roll back…" }).click();
+  await expectText("64 MiB", "dialog[open] ins");
   await expectText("drover job revert reverted 0", "dialog[open]");
-  await press("Revert");
-  await expectText("reverted to version 0", ".versions");
+  await press("Roll back");
+  await expectText("reverted to version 0", ".releases");
 });
 
 test("a group is scaled after a preview of the placements", async () => {

@@ -80,7 +80,7 @@ describe("the job page", () => {
     await page.getByRole("button", { name: "Roll back…" }).click();
     await dialog().getByText("drover job revert blog 1").waitFor();
     await press("Roll back");
-    await expectText("reverted to version 1", ".versions");
+    await expectText("reverted to version 1", ".releases");
     await region("Last failure")
       .getByText(/ago, version 2/)
       .waitFor();
@@ -93,8 +93,8 @@ describe("the job page", () => {
     await dialog().getByText("1 change from version 0 to 1.").waitFor();
     assert.match(await dialog().locator("del").innerText(), /ghost-5\.1/);
     assert.match(await dialog().locator("ins").innerText(), /ghost-5\.2/);
-    await page.getByRole("button", { name: "Revert to v0…" }).click();
-    await press("Revert to v0");
+    await page.getByRole("button", { name: "Roll back to v0…" }).click();
+    await press("Roll back");
     await region("Summary").getByText("/bin/ghost-5.1").waitFor();
   });
 

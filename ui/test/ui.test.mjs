@@ -34,6 +34,7 @@ import "./deploy.mjs";
 import "./kubernetes.mjs";
 import "./open.mjs";
 import "./volumes.mjs";
+import "./releases.mjs";
 import "./backups.mjs";
 import "./upgrade.mjs";
 import "./outage.mjs";

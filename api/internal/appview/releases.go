@@ -46,7 +46,7 @@ type RollbackPlan struct {
 	// Basis differs whenever the jobs are at other versions.
 	Basis        string
 	Version      uint64 // the current one
-	HasSnapshots bool `json:",omitempty"` // as in Release
+	HasSnapshots bool   `json:",omitempty"` // as in Release
 	Changes      []ReleaseChange
 	Steps        []string `json:",omitempty"` // how each group is replaced
 	Warnings     []string `json:",omitempty"`

@@ -1,3 +1,28 @@
+// The Releases tab of an application.
 import type { ApplicationView } from "../types";
+import { GitSource } from "./git";
+import { ReleaseHistory } from "./history";
+import { Rollback } from "./rollback";
 
-export const ReleasesTab = ({ app }: { app: ApplicationView }) => <p class="panel empty">Releases of {app.Name}</p>;
+export function ReleasesTab({ app }: { app: ApplicationView }) {
+  return (
+    <div class="stack">
+      {app.SourceStatus && <GitSource app={app} />}
+      {typeof app.Release === "number" ? (
+        <ReleaseHistory
+          of={app}
+          title="Releases"
+          max={12}
+          buttons={(r) => (
+            <>
+              {r.HasSnapshots && <Rollback of={app} version={r.Version} withData />}
+              <Rollback of={app} version={r.Version} />
+            </>
+          )}
+        />
+      ) : (
+        <p class="panel empty">No releases yet. The first commit that is applied creates one.</p>
+      )}
+    </div>
+  );
+}

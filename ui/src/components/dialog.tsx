@@ -30,8 +30,9 @@ export function Action(p: {
   // Move the focus into the dialog, so that it can be confirmed with the keyboard.
   useEffect(() => {
     if (!open) return;
-    const field = dialog.current?.querySelector<HTMLElement>(":is(.control, .form-row, .entry) :is(input, textarea, select)");
-    (field ?? dialog.current?.querySelector<HTMLElement>(".empty > .buttons button:enabled"))?.focus();
+    const fields = ":is(.control, .form-row, .entry) :is(input, textarea, select)";
+    const field = dialog.current?.querySelector<HTMLElement>(fields);
+    (field ?? dialog.current?.querySelector<HTMLElement>(".dialog-footer button:enabled"))?.focus();
   }, [open]);
   const openDialog = () => {
     setError(undefined);
@@ -74,18 +75,20 @@ export function Action(p: {
             <b>{p.title}</b>
             <div class="dialog-body">{p.children}</div>
             {p.command && <code class="mono">{inRegion(p.command)}</code>}
-            {error && (
-              <p role="alert" class="failed">
-                {error.message}. {error.next}
-              </p>
-            )}
-            <div class="buttons">
-              <button class="btn primary" disabled={busy || p.ready === false} onClick={run}>
-                {p.confirmLabel ?? p.label}
-              </button>
-              <button class="btn" onClick={() => dialog.current?.close()}>
-                Cancel
-              </button>
+            <div class="dialog-footer">
+              {error && (
+                <p role="alert" class="failed">
+                  {error.message}. {error.next}
+                </p>
+              )}
+              <div class="buttons">
+                <button class="btn primary" disabled={busy || p.ready === false} onClick={run}>
+                  {p.confirmLabel ?? p.label}
+                </button>
+                <button class="btn" onClick={() => dialog.current?.close()}>
+                  Cancel
+                </button>
+              </div>
             </div>
           </div>
         )}

@@ -26,9 +26,10 @@ export const changesOf = (settings?: JobChange[] | null, lines?: DiffLine[] | nu
 
 const shown = (c: JobChange, value = "") => (c.Kind === "image" ? value.replace(/@sha256:(\w{12})\w*/, "@$1") : value);
 
-export function Diff({ changes }: { changes: JobChange[] }) {
+/** Lists changes. With inline, each takes one line if it fits. */
+export function Diff({ changes, inline }: { changes: JobChange[]; inline?: boolean }) {
   return (
-    <ul class="diff">
+    <ul class={inline ? "diff inline" : "diff"}>
       {changes.map((c) => {
         const [before, after] = changedLines(shown(c, c.Old), shown(c, c.New));
         return (

@@ -105,8 +105,8 @@ export function Plan({ plan, diff = true }: { plan: JobPlanAnswer; diff?: boolea
   );
 }
 
-/** Shows the plan for a generated job, such as an older version or one with a different count. */
-export function PlanPreview({ job, diff, reverts }: { job: Job; diff?: boolean; reverts?: boolean }) {
+/** Shows the plan for a generated job, such as one with a different count. */
+export function PlanPreview({ job, diff }: { job: Job; diff?: boolean }) {
   const [plan, setPlan] = useState<JobPlanAnswer>();
   const [error, setError] = useState<ApiError>();
   const text = JSON.stringify(job);
@@ -116,7 +116,7 @@ export function PlanPreview({ job, diff, reverts }: { job: Job; diff?: boolean; 
       fetchPlan(job).then(
         (p) => {
           if (!active) return;
-          setPlan(reverts ? { ...p, Warnings: p.Warnings?.filter((w) => !p.Superseded?.includes(w)) ?? null } : p);
+          setPlan(p);
           setError(undefined);
         },
         (e) => active && setError(e),

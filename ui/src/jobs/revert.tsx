@@ -1,13 +1,10 @@
 // Comparing the versions of a job, and returning to an earlier one.
-import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { query, write } from "../api";
-import { Action } from "../components/dialog";
+import { query } from "../api";
+import { Rollback } from "../apps/rollback";
 import { changesOf, Diff } from "../components/diff";
-import { jobPath, namespaceFlag } from "./address";
-import { PlanPreview } from "../components/plan";
 import { jobSpec } from "../components/submission";
-import { formatAge, formatList, pluralize, shellQuote } from "../format";
+import { formatAge, formatList, pluralize } from "../format";
 import { useQuery } from "../live";
 import type { DeploymentView, Job, JobVersionsAnswer, JobView } from "../types";
 
@@ -16,12 +13,14 @@ const versionsPath = (job: JobView, params = {}) =>
 
 export const useVersions = (job: JobView) => useQuery<JobVersionsAnswer>(versionsPath(job)).data;
 
+export const jobSubject = (job: JobView) => ({ Name: job.ID, Namespace: job.Namespace, IsStack: false });
+
 /** Returns the status of a version's deployment, or "" if it has none. */
-export const versionOutcome = (v: Job, deployments: DeploymentView[]) =>
+const versionOutcome = (v: Job, deployments: DeploymentView[]) =>
   deployments.find((d) => d.JobVersion === v.Version)?.Status ?? "";
 
 /** Lists the images of a version without their paths. The start of the digest tells two builds of a tag apart. */
-export function versionImages(v: Job): string {
+function versionImages(v: Job): string {
   const images = (v.TaskGroups ?? []).flatMap((g) => g.Tasks ?? []).map((t) => String(t.Config?.image ?? ""));
   const short = images.filter(Boolean).map((image) => image.replace(/.*\//, "").replace(/@sha256:(\w{12})\w*/, "@$1"));
   return short.length > 0 ? formatList([...new Set(short)], 3) : "";
@@ -64,44 +63,6 @@ function VersionSelect(p: {
   );
 }
 
-/** Reverts a job to a version, after showing the plan. Children are shown above the plan. */
-export function Revert(p: {
-  job: JobView;
-  version: Job;
-  label?: string;
-  onOpen?: () => void;
-  onDone?: () => void;
-  children?: ComponentChildren;
-}) {
-  const { job, version: v } = p;
-  // The version that the user saw. The revert is refused if someone else changes the job in the meantime.
-  const prior = useRef(job.Version);
-  return (
-    <Action
-      label={p.label ?? "Revert"}
-      capability="submit-job"
-      namespace={job.Namespace}
-      title={`Revert ${job.Name} to version ${v.Version}?`}
-      command={`drover job revert${namespaceFlag(job.Namespace)} ${shellQuote(job.ID)} ${v.Version}`}
-      onOpen={() => {
-        prior.current = job.Version;
-        p.onOpen?.();
-      }}
-      run={async () => {
-        await write(jobPath(job, "/revert"), { JobVersion: v.Version, EnforcePriorVersion: prior.current });
-        p.onDone?.();
-      }}
-    >
-      {p.children}
-      <PlanPreview key={v.Version} job={jobSpec(v)} reverts />
-      <p>
-        Replaced allocations lose what they wrote outside of volumes. The values of env files are reverted, but other
-        secrets and the data in volumes are not.
-      </p>
-    </Action>
-  );
-}
-
 /** Reverts a job to a version of the user's choice, by default the last stable one, like `drover job revert`. */
 export function RollBack({ job, deployments }: { job: JobView; deployments: DeploymentView[] }) {
   const [current, ...earlier] = useVersions(job)?.Versions ?? [];
@@ -117,7 +78,7 @@ export function RollBack({ job, deployments }: { job: JobView; deployments: Depl
     );
   }
   return (
-    <Revert job={job} version={version} label="Roll back" onOpen={() => setChosen(working?.Version)}>
+    <Rollback of={jobSubject(job)} version={version.Version} onOpen={() => setChosen(working?.Version)}>
       <label class="form-row">
         <span>Version</span>
         <VersionSelect
@@ -127,7 +88,7 @@ export function RollBack({ job, deployments }: { job: JobView; deployments: Depl
           onChange={setChosen}
         />
       </label>
-    </Revert>
+    </Rollback>
   );
 }
 
@@ -162,7 +123,6 @@ function Comparison({ job, versions, close }: { job: JobView; versions: Job[]; c
   const { data, error } = useQuery<JobVersionsAnswer>(versionsPath(job, { diff_version: from }));
   const at = data?.Versions?.findIndex((v) => v.Version === to) ?? -1;
   const lines = data && changesOf(data.Settings?.[at], data.Diffs?.[at]);
-  const base = versions.find((v) => v.Version === from);
   const note = (v: Job) => v.Version === job.Version && "current";
   return (
     <div class="empty compare">
@@ -178,9 +138,9 @@ function Comparison({ job, versions, close }: { job: JobView; versions: Job[]; c
           : (error?.message ?? "Loading…")}
       </p>
       {lines && lines.length > 0 && <Diff changes={lines} />}
-      <div class="buttons">
-        {base && from !== job.Version && (
-          <Revert job={job} version={base} label={`Revert to v${from}`} onDone={close} />
+      <div class="dialog-footer buttons">
+        {from !== job.Version && (
+          <Rollback of={jobSubject(job)} version={from} label={`Roll back to v${from}`} onDone={close} />
         )}
         <button class="btn" onClick={close}>
           Close

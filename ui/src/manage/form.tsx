@@ -232,9 +232,11 @@ export function DialogForm(p: {
     return (
       <>
         <div class="dialog-body">{result}</div>
-        <button class="btn primary" ref={done} onClick={closeDialog}>
-          Done
-        </button>
+        <div class="dialog-footer">
+          <button class="btn primary" ref={done} onClick={closeDialog}>
+            Done
+          </button>
+        </div>
       </>
     );
   }
@@ -244,14 +246,16 @@ export function DialogForm(p: {
         <Entries>{p.children}</Entries>
       </div>
       <code class="mono">{inRegion(p.command)}</code>
-      <ErrorLine error={error} />
-      <div class="buttons">
-        <button class="btn primary" disabled={busy || p.ready === false} onClick={submit}>
-          {busy ? "Working…" : p.submit}
-        </button>
-        <button class="btn" disabled={busy} onClick={closeDialog}>
-          Cancel
-        </button>
+      <div class="dialog-footer">
+        <ErrorLine error={error} />
+        <div class="buttons">
+          <button class="btn primary" disabled={busy || p.ready === false} onClick={submit}>
+            {busy ? "Working…" : p.submit}
+          </button>
+          <button class="btn" disabled={busy} onClick={closeDialog}>
+            Cancel
+          </button>
+        </div>
       </div>
     </>
   );

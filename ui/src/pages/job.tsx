@@ -84,7 +84,7 @@ export function JobPage({ id }: { id: string }) {
         </div>
         <div class="stack">
           <JobSummary job={job} allocs={allocs.items} hosts={found} />
-          <Versions job={job} deployments={deployments} />
+          <Versions job={job} />
           <JobDetails job={job} />
           {job.Status !== "dead" && <Advice job={job} />}
         </div>

@@ -21,7 +21,15 @@ func queryParameters() map[string]queryParameter {
 	maps.Copy(all, ingressParameters())
 	maps.Copy(all, csiParameters())
 	maps.Copy(all, imageParameters())
+	maps.Copy(all, releaseParameters())
 	return all
+}
+
+func releaseParameters() map[string]queryParameter {
+	return map[string]queryParameter{
+		"is_stack": {object{"type": "boolean"}, "the path names a stack, and not a job"},
+		"to":       {object{"type": "integer", "format": "uint64", "minimum": 0}, "the version to revert to"},
+	}
 }
 
 func imageParameters() map[string]queryParameter {
@@ -66,8 +74,6 @@ func commonParameters() map[string]queryParameter {
 		"diff_tag":      {text, "compare every version with the one that has this tag"},
 		"changed_after": {number, "also read the running allocations, and those that changed after this index"},
 		"diff_version":  {number, "compare every version with this one"},
-		"is_stack":      {flag, "the path names a stack, and not a job"},
-		"to":            {number, "the version to revert to"},
 		"snapshot":      {text, "name of a volume's snapshot"},
 		"volume":        {text, "a VolumeDataRequest as JSON"},
 		"variable":      {text, "also report whether the caller may write the variable with this path"},
