@@ -82,7 +82,7 @@ describe("a team runs a site without the CLI", () => {
 
   step("images are imported", async () => {
     await logIn(token);
-    await see("Nothing runs here yet");
+    await see("Deploy your first application");
     await goTo("Images");
     for (const version of [1, 2]) {
       await press("Import image…");

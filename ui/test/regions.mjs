@@ -120,6 +120,7 @@ test("a cluster's own UI shows its peers and their problems", async () => {
   const overview = await call(clusters.eu.url, "GET", "/v1/overview");
   await own.route("**/v1/overview?*", (route) => route.fulfill({ json: { ...overview, Problems } }));
   await own.getByRole("heading", { name: "us: region is unreachable" }).waitFor();
+  await own.getByRole("button", { name: "Details" }).nth(1).click();
   assert.equal(await own.getByRole("link", { name: "View service" }).getAttribute("href"), "services/shop@default");
   await own.screenshot({ path: `${screenshotDir}regions-peers.png` });
   await context.close();

@@ -7,7 +7,7 @@ export function Welcome() {
   const mayDeploy = useCan("submit-job", useTargetNamespace());
   return (
     <section class="panel empty" aria-label="Get started">
-      <b>Nothing runs here yet</b>
+      <b>{mayDeploy ? "Deploy your first application" : "Nothing runs here yet"}</b>
       {mayDeploy
         ? "Go from an image, a Compose file, manifests or a job file to a running site, with HTTPS, secrets and a volume."
         : "Applications appear here once someone deploys them."}

@@ -63,22 +63,29 @@ function countAffected(problems: Problem[], apps: ApplicationListItem[]): number
   return new Set(urls).size;
 }
 
-function headline({ problems, apps }: Health): string {
+function headline({ problems, apps }: Health, total?: number) {
   if (problems.length > 0) {
     const affected = countAffected(problems, apps);
     const count = pluralize(rootProblems(problems).length, "problem");
-    return affected > 0 ? `${count}, ${pluralize(affected, "application")} affected` : count;
+    return affected > 0 ? [`${count}, `, <span>{pluralize(affected, "application")} affected</span>] : count;
   }
 
-  const deploying = apps.filter((app) => ["rollout", "starting"].includes(app.State)).map((app) => app.Name);
-  return deploying.length > 0 ? `Starting ${formatList([...new Set(deploying)], 2)}` : "No problems";
+  // The cluster reports some problems only after a delay.
+  const named = (...states: string[]) =>
+    formatList([...new Set(apps.filter((app) => states.includes(app.State)).map((app) => app.Name))], 2);
+  const unhealthy = named("unplaced", "failing", "missing");
+  if (unhealthy) return `Unhealthy: ${unhealthy}`;
+
+  const starting = named("rollout", "starting");
+  if (starting) return `Starting ${starting}`;
+  return total === 0 ? "No applications yet" : "No problems";
 }
 
 function Headline(p: Health & { total?: number }) {
   const place = namespace.value === "*" ? `on ${pluralize(p.data.Nodes.Ready, "node")}` : `in ${namespace.value}`;
   return (
     <div class="title headline">
-      <h1>{headline(p)}</h1>
+      <h1>{headline(p, p.total)}</h1>
       {!!p.total && <p>{`${pluralize(p.total, "application")} ${place}`}</p>}
       {p.total !== 0 && <DeployButton />}
     </div>
