@@ -101,6 +101,7 @@ describe("the page of an application", () => {
     await open("payments");
     await region("Problem").getByText("PAYMENT_KEY").waitFor();
     assert.ok((await region("Problem").boundingBox()).y < (await region("Processes").boundingBox()).y);
+    await region("Problem").getByText("Its replica keeps crashing").waitFor();
     await open("wiki");
     await region("Git problems").getByText("was not applied").waitFor();
   });
@@ -108,7 +109,7 @@ describe("the page of an application", () => {
   test("a viewer sees why actions are disabled, and no request fails", async () => {
     const viewer = await newPage(cluster.url, cluster.viewer);
     await open("shop", viewer);
-    await viewer.getByRole("button", { name: /^Stop for maintenance… requires submit-job/, disabled: true }).waitFor();
+    await viewer.getByRole("button", { name: /^Stop for .* requires submit-job/, disabled: true }).waitFor();
     await viewer.locator(".title").getByRole("button", { name: /^Shell requires alloc-exec/ }).waitFor();
     await viewer.context().close();
     assert.deepEqual(browserErrors.slice(knownErrors), []);

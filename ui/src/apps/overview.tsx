@@ -35,7 +35,7 @@ export function OverviewTab({ app, jobs: listed }: { app: ApplicationView; jobs:
         <JobAttention key={ID} app={app} id={ID} awaited={initial.includes(ID)} />
       ))}
       {jobs.length > maxExplained && (
-        <p class="dim">Not shown: {pluralize(jobs.length - maxExplained, "more job")}. Select Details in a row below.</p>
+        <p class="dim">Not shown: {pluralize(jobs.length - maxExplained, "more job")}. See Details below.</p>
       )}
       {!app.Jobs?.length && (
         <p class="panel empty">

@@ -26,7 +26,7 @@ export function ShellLink({ app, process }: { app: ApplicationView; process?: Ap
   const target = process ?? defaultProcess(app);
   if (!target) return null;
 
-  const idle = target.Wanted === 0 || target.State === "complete";
+  const idle = target.Ready === 0 && (target.Sleeping || ["stopped", "complete", "unplaced"].includes(target.State));
   const reason = denied || (idle ? "requires a running replica" : "");
   if (!reason) {
     return (

@@ -375,7 +375,8 @@ function LineBlock({ lines, style }: { lines: LogLine[]; style: LineStyle }) {
           const { text, error } = formatLine(l.Line, style.raw, pattern);
           const linked = lineID(l) === style.moment;
           const name = style.nameOf?.(l) ?? l.Name;
-          const link = query(logsURL(l.Job || style.job, style.namespace), { at: Math.floor(l.Time / 1e6), line: lineID(l) });
+          const pageURL = logsURL(l.Job || style.job, style.namespace);
+          const link = query(pageURL, { at: Math.floor(l.Time / 1e6), line: lineID(l) });
           const date = dateFormat.format(l.Time / 1e6);
           const caveat = l.Approximate ? ". The time is approximate: the agent was down or outdated." : "";
           return (

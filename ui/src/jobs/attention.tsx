@@ -3,7 +3,7 @@ import { Panel } from "../components/common";
 import { DeploymentPanel } from "../components/deployment";
 import { PlacementFailures } from "../components/placementfailures";
 import { useQuery } from "../live";
-import type { DeploymentView, Explanation, JobRef, JobView } from "../types";
+import type { DeploymentView, Explanation, JobRef, JobView, Problem } from "../types";
 import { jobPath, useJob } from "./address";
 import { useJobAllocs } from "./allocs";
 import { BeforeCommand } from "./before";
@@ -35,20 +35,31 @@ export function Attention({ state, named, brief }: { state: JobState; named?: bo
   const { job, allocs, found, deployment, failure, failing } = state;
   const of = named ? ` of ${job.Name}` : "";
   const why = `${jobPath(job, "/why")}&stale=true`;
-  const explained = brief && found.Problems?.some((p) => p.Tail);
+  // The last failure adds to a problem only if the task has exited, and the problem lacks its output.
+  const explained = brief && found.Problems?.some((p) => p.Tail || (p.AllocID && failure?.event.Type !== "Terminated"));
   const showFailure = failing && failure && !explained;
   const showDeployment = deployment && !job.Stop && !(explained && deployment.Status === "failed");
-  const problems = found.Problems?.filter((p) => !(explained && p.Cause && p.Subject.Type === "service")) ?? null;
+  const linksToPlacement = named && found.Problems?.some((p) => p.Kind === "unplaced");
+  const problems = brief ? briefly(found.Problems ?? []) : found.Problems;
   return (
     <>
       <Problems job={job} found={{ ...found, Problems: problems }} hideOutput={Boolean(showFailure)} of={of} />
       <BeforeCommand job={job} of={of} />
       {showFailure && <JobFailure job={job} failure={failure} current of={of} />}
-      {job.Blocked && <Unplaced path={why} of={of} />}
+      {job.Blocked && !linksToPlacement && <Unplaced path={why} of={of} />}
       {mayHoldAllocs(job) && <Waiting path={why} of={of} />}
       {showDeployment && <DeploymentPanel deployment={deployment} job={job} allocs={allocs} of={of} />}
     </>
   );
+}
+
+/** Omits the services that are down because of another problem, and uses the terms of an application's page. */
+function briefly(problems: Problem[]): Problem[] {
+  const reword = (text: string) => text.replace(/ \(namespace \S+\)/, "").replace(/ allocation(s?) /, " replica$1 ");
+  const isEffect = (p: Problem) => p.Subject.Type === "service" && p.Cause && problems.some((x) => x.ID === p.Cause);
+  return problems
+    .filter((p) => !isEffect(p))
+    .map((p) => ({ ...p, What: reword(p.What), Title: p.Title && reword(p.Title) }));
 }
 
 /** Lists the reasons why allocations cannot be placed. */

@@ -4,6 +4,7 @@ import { Restart, Start, Stop, useApplicationJobs } from "../apps/actions";
 import { type ApplicationTab, applicationAddresses, applicationURL, useApplication } from "../apps/application";
 import { OverviewTab } from "../apps/overview";
 import { ShellLink, ShellTab } from "../apps/shell";
+import { ApplicationStatus } from "../apps/status";
 import { Update } from "../apps/update";
 import { Ago, ErrorPanel } from "../components/common";
 import { FavouriteButton } from "../components/favourite";
@@ -45,7 +46,7 @@ export function ApplicationPage({ id }: { id: string }) {
       <div class="title app-title">
         <h1>{app.Name}</h1>
         <p>
-          {app.State}
+          <ApplicationStatus app={app} />
         </p>
         <Facts app={app} />
         <div class="buttons actions">
