@@ -95,6 +95,7 @@ test-ui: deps-ui build ## lint the web UI and test it in Chromium against real a
 	@cd ui && node --test --test-reporter=spec test/sso.mjs
 	@$(BUILD) -o $(BIN)/ ./e2e/ui/machine ./e2e/ui/guestbook
 	@$(BIN)/machine --drover $(BIN)/drover --guestbook $(BIN)/guestbook node --test --test-reporter=spec ui/test/journey.mjs
+	@$(BIN)/machine --drover $(BIN)/drover --guestbook $(BIN)/guestbook node --test --test-reporter=spec ui/test/tasks.mjs
 
 test-vm: ## install the package on Debian machines under qemu (SECTIONS="cluster shares" SUITE=trixie)
 	@WITH_VM=1 bash dist/deps.sh
