@@ -1,12 +1,19 @@
-// Takes screenshots: `node test/screenshots.mjs [page…]` writes each page to bin/ui, in both themes and at both widths.
-// With --only=light-1440 it takes one screenshot per page.
+// `node test/screenshots.mjs [name…]` writes screenshots of each page to bin/ui, in both themes and at both widths.
+//
+//   --only=light-1440  one screenshot per page
+//   --full             whole pages, instead of their first screen
+//   --developer        the pages of applications as developer@shop sees them
+//   --manual           replaces the pictures in docs/images
 import { mkdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
 import { chromium } from "playwright-core";
-import { call, logIn, startCluster, tokens, waitUntil } from "./cluster.mjs";
+import { broken, healthy, startApplications } from "./applications-data.mjs";
+import { call, logIn, startCluster, tokens } from "./cluster.mjs";
 import { seedCluster } from "./seed.mjs";
 
 export const screenshotDir = fileURLToPath(new URL("../../bin/ui/", import.meta.url));
+const manualDir = fileURLToPath(new URL("../../docs/images/", import.meta.url));
 export const viewports = { 1440: { width: 1440, height: 960 }, 390: { width: 390, height: 844 } };
 
 export const launch = (args = []) =>
@@ -76,38 +83,145 @@ export async function pagePaths(url) {
   };
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const args = process.argv.slice(2);
-  const only = args.find((a) => a.startsWith("--only="))?.slice(7);
-  const names = args.filter((a) => !a.startsWith("--"));
-  mkdirSync(screenshotDir, { recursive: true });
+const app = (name, tab = "") => `applications/${name}@shop${tab}`;
+
+/** The seeds of one cluster in order, each with its pages: a path, and the button that opens a dialog. */
+const stages = [
+  [[], { empty: [""] }],
+  [
+    healthy,
+    {
+      applications: [""],
+      application: [app("shop")],
+      "application-git": [app("docs")],
+      "application-newer": [app("blog")],
+      "application-update": [app("blog"), "Update…"],
+      "application-stop": [app("shop"), "Stop for maintenance…"],
+      "application-settings": [app("shop", "/settings")],
+      "application-host": [app("shop", "/settings"), "Add host name…"],
+      "application-secret": [app("shop", "/settings"), /^Change.*SESSION_KEY/],
+      "application-data": [app("shop", "/data")],
+      "application-shell": [app("shop", "/shell")],
+      "application-job": ["jobs/shop@shop"],
+      "application-variables": ["variables"],
+      releases: [app("shop", "/releases")],
+      "releases-git": [app("docs", "/releases")],
+      rollback: [app("shop", "/releases"), "Roll back…"],
+      "rollback-data": [app("shop", "/releases"), "Roll back with data…"],
+      deploy: ["deploy"],
+    },
+  ],
+  [
+    broken,
+    {
+      "applications-problems": [""],
+      "application-down": [app("payments")],
+      "releases-rejected": [app("wiki", "/releases")],
+    },
+  ],
+];
+
+const picture = (file, height) => ({ path: manualDir + file, clip: { x: 0, y: 0, width: 1440, height } });
+
+/** The pictures of the manual, by screenshot name. */
+const manual = {
+  applications: picture("ui-overview.png", 720),
+  application: picture("ui-application.png", 960),
+  "rollback-data": picture("ui-rollback.png", 720),
+};
+
+/** Omits the two warnings that a simulated cluster always has: it lacks WireGuard and an off-site backup. */
+async function omitSimulationWarnings(route) {
+  const response = await route.fetch({ timeout: 0 });
+  if (response.status() !== 200) return route.fulfill({ response });
+
+  const json = await response.json();
+  json.Warnings = json.Warnings?.filter((w) => !["encryption", "backup"].includes(w.Kind));
+  await route.fulfill({ response, json });
+}
+
+/** Opens a page, and takes a screenshot of it in each selected theme and width. */
+async function capture(page, url, name, [path, button], options) {
+  await page.setViewportSize(viewports[1440]);
+  await page.goto(`${url}/ui/${path}`);
+  await page.locator("h1").first().waitFor();
+  if (button) await page.getByRole("button", { name: button }).first().click();
+  await page.waitForTimeout(1200);
+  await page.getByText(/^(Loading|Planning|Checking.*)…$/).first().waitFor({ state: "hidden" });
+
+  const whole = options.full && !button;
+  for (const [width, viewport] of Object.entries(viewports)) {
+    for (const theme of ["light", "dark"]) {
+      if (options.only && options.only !== `${theme}-${width}`) continue;
+      await page.emulateMedia({ colorScheme: theme });
+      await page.setViewportSize(viewport);
+      if (whole) {
+        const overflow = await page.locator("main").evaluate((e) => e.scrollHeight - e.clientHeight);
+        await page.setViewportSize({ ...viewport, height: viewport.height + overflow }); // on phones, main scrolls
+      }
+
+      const file = `${screenshotDir}${name}${options.developer ? "-developer" : ""}-${theme}-${width}.png`;
+      await page.screenshot(options.manual ? manual[name] : { path: file, fullPage: whole });
+    }
+  }
+}
+
+/** Captures the selected pages, logged in with a token. */
+async function captureAll(browser, url, token, pages, options) {
+  const page = await browser.newPage({ reducedMotion: "reduce" });
+  await logIn(page.context(), url, token);
+  page.on("console", (m) => isBug(m) && console.log(page.url(), m.text()));
+  page.on("pageerror", (e) => console.log(page.url(), String(e)));
+  if (options.manual) await page.route(/v1\/overview/, omitSimulationWarnings);
+
+  for (const [name, scene] of Object.entries(pages)) {
+    if (options.names.length === 0 || options.names.includes(name)) await capture(page, url, name, scene, options);
+  }
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  await page.close();
+}
+
+/** Captures the pages of jobs and nodes, in a new cluster or the seeded one at UI_URL. */
+async function captureJobs(browser, options) {
   const externalURL = process.env.UI_URL;
   const cluster = externalURL ? { url: externalURL, close() {} } : await startCluster();
   if (externalURL) tokens.set(externalURL, process.env.DROVER_TOKEN);
-  const browser = await launch();
   try {
     if (!externalURL) await seedCluster(cluster.url);
-    for (const [name, path] of Object.entries(await pagePaths(cluster.url))) {
-      if (names.length > 0 && !names.includes(name)) continue;
-      for (const theme of ["light", "dark"]) {
-        for (const [width, viewport] of Object.entries(viewports)) {
-          if (only && only !== `${theme}-${width}`) continue;
-          const page = await browser.newPage({ viewport, colorScheme: theme });
-          await logIn(page.context(), cluster.url);
-          page.on("console", (m) => isBug(m) && console.log(name, m.text()));
-          page.on("pageerror", (e) => console.log(name, String(e)));
-          await page.goto(`${cluster.url}/ui/${path}`);
-          await waitUntil("a heading", () => page.locator("h1").count(), 5000).catch((e) =>
-            console.log(name, e.message),
-          );
-          await page.waitForTimeout(1200);
-          await page.screenshot({ path: `${screenshotDir}${name}-${theme}-${width}.png` });
-          await page.close();
-        }
-      }
+    const pages = Object.entries(await pagePaths(cluster.url)).map(([name, path]) => [name, [path]]);
+    await captureAll(browser, cluster.url, undefined, Object.fromEntries(pages), options);
+  } finally {
+    await cluster.close();
+  }
+}
+
+async function captureApplications(browser, options) {
+  const cluster = await startApplications([]);
+  try {
+    for (const [applications, pages] of stages) {
+      await cluster.seed(applications);
+      await captureAll(browser, cluster.url, options.developer ? cluster.developer : undefined, pages, options);
     }
   } finally {
-    await browser.close();
     await cluster.close();
+  }
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  const flag = { type: "boolean" };
+  const flags = { only: { type: "string" }, full: flag, developer: flag, manual: flag };
+  const { values, positionals } = parseArgs({ options: flags, allowPositionals: true });
+  const options = { ...values, names: positionals };
+  if (values.manual) Object.assign(options, { names: Object.keys(manual), only: "light-1440" });
+
+  const all = options.names.length === 0;
+  const isApplicationPage = (name) => stages.some(([, pages]) => name in pages);
+  mkdirSync(screenshotDir, { recursive: true });
+  const browser = await launch();
+  try {
+    if (all || options.names.some(isApplicationPage)) await captureApplications(browser, options);
+    if (all ? !options.developer : !options.names.every(isApplicationPage)) await captureJobs(browser, options);
+  } finally {
+    await browser.close();
   }
 }
