@@ -144,6 +144,8 @@ type GroupPlan struct {
 	Scaling string `json:",omitempty"`
 	// Resizing explains how new amounts of CPU and memory take effect, and those that vertical scaling has set.
 	Resizing []string `json:",omitempty"`
+	// Downtime is set if all allocations of a service or system group stop before a replacement is ready.
+	Downtime bool `json:",omitempty"`
 }
 
 // PlannedCopy is one allocation that would be placed or stopped.

@@ -51,4 +51,9 @@ type RollbackPlan struct {
 	Steps        []string `json:",omitempty"` // how each group is replaced
 	Warnings     []string `json:",omitempty"`
 	NewerData    []string `json:",omitempty"` // groups whose older image may not read their data
+
+	Unavailable []ReleaseProcess `json:",omitempty"` // see state.GroupPlan.Downtime
 }
+
+// ReleaseProcess identifies an ApplicationProcess.
+type ReleaseProcess struct{ Job, Group string }

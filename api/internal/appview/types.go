@@ -18,6 +18,9 @@ const (
 )
 
 // ApplicationSummary holds the fields by which a list of applications can be filtered and sorted.
+//
+// Releases, commits, authors, times and images are those of the version that runs. That is the older one for as long as
+// a deployment has not replaced all its replicas.
 type ApplicationSummary struct {
 	ID        string // Name, after JobPrefix if that alone would select another application
 	Name      string
@@ -29,21 +32,24 @@ type ApplicationSummary struct {
 	StateJob string         `json:",omitempty"` // the job that determines State; empty if the source does
 
 	Release     *uint64 `json:",omitempty"` // the version of the stack or job; nil until a source has created the stack
-	DeployTime  int64   `json:",omitempty"` // of the newest version of its jobs
+	DeployTime  int64   `json:",omitempty"` // of Release, or of a later change to one of its jobs other than scaling
 	NewerImages int     `json:",omitempty"` // the number of images whose tags have moved
+
+	// NewerRelease is the newest release, if that is not Release: it is being deployed, has failed, or was undone.
+	NewerRelease *uint64 `json:",omitempty"`
 }
 
 // ApplicationListItem is an entry in a list of applications.
 type ApplicationListItem struct {
 	ApplicationSummary
-	Condition    *state.JobCondition `json:",omitempty"` // of StateJob
+	Condition    *state.JobCondition `json:",omitempty"` // of StateJob; "down" outranks a failed deployment
 	Ready        int                 // replicas of its service and system jobs
 	Wanted       int
 	SourceStatus string `json:",omitempty"` // as in a list of stacks
 
 	// The other fields are set if the caller may read the jobs.
 	Origin     ApplicationOrigin    `json:",omitempty"`
-	Commit     string               `json:",omitempty"` // abbreviated; from the source, or else from the builds
+	Commit     string               `json:",omitempty"` // abbreviated; of the source or the builds, if known
 	DeployedBy string               `json:",omitempty"` // as Job.SubmittedBy
 	Routes     []state.IngressRoute `json:",omitempty"`
 }
