@@ -179,13 +179,16 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 		return pos
 	}
 
-	// No node has the capacity now. If old is stopped nevertheless, its node or its volume's new node is the best
+	// No node has the capacity now. If old is stopped nevertheless, its volume's new node or its own is the best
 	// guess.
+	if pos := p.moveTarget(r); pos >= 0 {
+		return pos
+	}
 	stopsAnyway := p.mayPreempt(d.job) || s.spec.group.Update.Recreate || s.spec.group.Singleton
 	if stopsAnyway && s.eligible(home) {
 		return home
 	}
-	return p.moveTarget(r)
+	return -1
 }
 
 // homeIfUnprepared returns the position of the node that a request replaces an allocation on, if no node has been

@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"slices"
+
 	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
 )
@@ -16,25 +18,26 @@ func gateVolumeMove(p *pass, out *outcome, g *groupOutcome) {
 
 	d := out.diff
 	for i := range g.slots {
-		for _, a := range g.slots[i].live {
-			if r, pos := p.moveRequest(d, g.groupDiff, &g.slots[i], a); pos >= 0 {
-				d.awaitsVolumes = true
+		s := &g.slots[i]
+		for _, a := range s.live {
+			r, pos := p.moveRequest(d, g.groupDiff, s, a)
+			d.awaitsVolumes = d.awaitsVolumes || pos >= 0
+
+			// An update prepares its own replacement.
+			if pos >= 0 && !slices.ContainsFunc(s.live, g.isReplacing) {
 				p.preparedOn(g, &r, a, pos)
+				break
 			}
 		}
 	}
 }
 
 // moveRequest returns the successor of an allocation whose volume is moving, and the position of the node that must
-// prepare it. The position is -1 if the move need not wait, or if the allocation is being replaced anyway.
+// prepare it. The position is -1 if the move need not wait.
 func (p *pass) moveRequest(d *jobDiff, g *groupDiff, s *slot, a *state.Alloc) (r request, pos int) {
-	r = request{index: s.index, spec: g.targetSpec(d, s), kind: requestSurge, alongside: a}
+	r = request{index: s.index, spec: g.specAfterStop(d, s), kind: requestSurge, alongside: a}
 	pos = p.moveTarget(&r)
-	if pos < 0 || p.capacity.fleet.nodes[pos].node.Attributes[nodeattr.Prepares] == "" {
-		return r, -1
-	}
-
-	if !d.runsVersion(a, r.spec.job) || g.isReplacing(a) || !d.mustPrepare(&r, a) {
+	if pos < 0 || p.capacity.fleet.nodes[pos].node.Attributes[nodeattr.Prepares] == "" || !d.mustPrepare(&r, a) {
 		return r, -1
 	}
 	return r, pos
@@ -43,19 +46,30 @@ func (p *pass) moveRequest(d *jobDiff, g *groupDiff, s *slot, a *state.Alloc) (r
 // delaysMove reports whether the move of a volume must not stop an allocation yet, because its successor is not
 // prepared.
 func (p *pass) delaysMove(d *jobDiff, g *groupDiff, s *slot, a *state.Alloc) bool {
-	if r, pos := p.moveRequest(d, g, s, a); pos >= 0 {
-		row := g.stored[s.index]
-		isOwn := row != nil && row.JobVersion == r.spec.job.Version && p.capacity.fleet.position(row.NodeID) == pos
-		return !isOwn || !row.Status.Ready
-	}
-
-	row := g.unprepared(d)
-	if row == nil || !g.rolling() || d.runsVersion(a, d.job) {
+	r, pos := p.moveRequest(d, g, s, a)
+	if pos < 0 {
 		return false
 	}
 
-	// Once the preparation of an update has failed, the slot is healed with the fallback, so that version may move.
-	return row.Status.Error == "" || !g.hasNewVersion() || !d.runsVersion(a, g.fallback.job)
+	row := g.stored[s.index]
+	isOwn := row != nil && row.JobVersion == r.spec.job.Version && p.capacity.fleet.position(row.NodeID) == pos
+	return !isOwn || !row.Status.Ready
+}
+
+// specAfterStop returns the version that a slot gets once a move or a failover has emptied it.
+func (g *groupDiff) specAfterStop(d *jobDiff, s *slot) *groupSpec {
+	if g.fallback == nil {
+		return g.spec
+	}
+
+	emptied := *s
+	if len(s.live) > 0 {
+		emptied.live, emptied.terminal, emptied.stopped = nil, nil, s.incumbent()
+	}
+	if g.permittedSpec(d, &emptied) == g.fallback {
+		return g.fallback
+	}
+	return g.spec
 }
 
 // moveTarget returns the position of the node to which a pool volume of a request is moving, or -1.

@@ -24,6 +24,7 @@ func Restores(snap *state.Snapshot, now int64) []state.Command {
 func newVolumePlanner(snap *state.Snapshot, now int64) *storage.Planner {
 	return storage.NewPlanner(snap, now, &volumePlacer{
 		snap: snap, now: now, searches: map[*state.TaskGroup]*search{}, specs: map[*state.TaskGroup]*groupSpec{},
+		diffs:   map[state.JobKey]*jobDiff{},
 		dryPass: sync.OnceValue(func() *pass { return newDryPass(snap, now, DefaultOptions().Algorithm) }),
 	})
 }
@@ -35,12 +36,51 @@ type volumePlacer struct {
 	dryPass  func() *pass
 	specs    map[*state.TaskGroup]*groupSpec
 	searches map[*state.TaskGroup]*search
+	diffs    map[state.JobKey]*jobDiff // only of jobs that may fall back
+}
+
+// successor returns a user with the version that starts where its volumes go, which need not be the newest. An empty
+// slot also takes its older version if nothing else fits, so that version is returned for it if orOlder is set.
+func (p *volumePlacer) successor(u storage.User, orOlder bool) storage.User {
+	job := p.snap.Job(u.Job.Namespace, u.Job.ID)
+	if job == nil || !mayRollBack(job) {
+		return u
+	}
+
+	d := p.diffs[keyOf(job)]
+	if d == nil {
+		d = diffJob(p.snap, job, p.dryPass().evacuations, p.now)
+		p.diffs[keyOf(job)] = d
+	}
+	g := d.byName[u.Group.Name]
+	if g == nil || g.olderSpec() == nil || u.Index >= len(g.slots) {
+		return u
+	}
+
+	s := &g.slots[u.Index]
+	if g.specAfterStop(d, s) != g.spec || (orOlder && len(s.live) == 0 && g.mayRunOlder(d, s)) {
+		u.Job = g.olderSpec().job
+		u.Group = u.Job.Group(u.Group.Name)
+	}
+	return u
 }
 
 // place assigns the users to a node, and returns the reasons why the first that does not fit is rejected.
 func (p *volumePlacer) place(users []storage.User, keys []string, nodeID string) (reasons []string, undo func()) {
+	if reasons, undo = p.placeVersions(users, keys, nodeID, false); len(reasons) == 0 || len(p.diffs) == 0 {
+		return reasons, undo
+	}
+
+	undo()
+	return p.placeVersions(users, keys, nodeID, true)
+}
+
+// placeVersions is like place for one choice of versions, see successor.
+func (p *volumePlacer) placeVersions(users []storage.User, keys []string, nodeID string,
+	orOlder bool) (reasons []string, undo func()) {
 	var steps []func()
 	for _, u := range users {
+		u = p.successor(u, orOlder)
 		s := p.searches[u.Group]
 		if s == nil {
 			s = p.dryPass().searchForGroup(u.Job, u.Group.Name, "")
@@ -89,6 +129,10 @@ func (p *volumePlacer) Rejections(users []storage.User, keys []string, nodeID st
 func (p *volumePlacer) Reserve(users []storage.User, nodeID string) { p.place(users, nil, nodeID) }
 
 func (p *volumePlacer) Admits(u storage.User, nodeID string) bool {
+	return p.admits(p.successor(u, false), nodeID) || p.admits(p.successor(u, true), nodeID)
+}
+
+func (p *volumePlacer) admits(u storage.User, nodeID string) bool {
 	if p.specs[u.Group] == nil {
 		p.specs[u.Group] = newGroupSpec(u.Job, u.Group)
 	}
@@ -102,7 +146,8 @@ func (p *volumePlacer) Admits(u storage.User, nodeID string) bool {
 
 func (p *volumePlacer) InScope(u storage.User, nodeID string) bool {
 	n := p.snap.Node(nodeID)
-	return inPool(u.Job.NodePool, n.NodePool) && inDatacenter(u.Job, n.Datacenter)
+	allows := func(j *state.Job) bool { return inPool(j.NodePool, n.NodePool) && inDatacenter(j, n.Datacenter) }
+	return allows(p.successor(u, false).Job) || allows(p.successor(u, true).Job)
 }
 
 func (p *volumePlacer) MayStop(u storage.User) bool {

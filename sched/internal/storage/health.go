@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -216,7 +217,9 @@ func (i inspector) inspectPrimary() {
 func (i inspector) inspectMove() {
 	move, last := i.v.Pool.Move, i.v.Pool.LastMove
 	if move != nil {
-		if time.Duration(i.date()-move.Started) > slowMove {
+		if row := i.failedPreparation(); row != nil {
+			i.warn("volume cannot move yet", sentence.From(jobcondition.DescribePreparation(i.snap, row)))
+		} else if time.Duration(i.date()-move.Started) > slowMove {
 			i.warn("volume is still moving", fmt.Sprintf("The move to node %s is waiting for %s.", i.nodeName(move.To),
 				i.moveWaitsFor()))
 		}
@@ -234,6 +237,22 @@ func (i inspector) inspectMove() {
 	}
 }
 
+// failedPreparation returns a preparation with an error that the volume's move waits for, or nil. It discloses none of
+// another namespace.
+func (i inspector) failedPreparation() *state.Preparation {
+	for _, user := range i.u.users {
+		if user.Alloc == nil || user.Job.Namespace != i.v.Namespace {
+			continue
+		}
+		for _, row := range i.snap.Preparations(user.Job) {
+			if row.Replaces == user.Alloc.ID && row.Status.Error != "" {
+				return row
+			}
+		}
+	}
+	return nil
+}
+
 func (i inspector) moveWaitsFor() string {
 	switch {
 	case i.v.Pool.Sealing():
@@ -241,7 +260,7 @@ func (i inspector) moveWaitsFor() string {
 	case i.v.Pool.Frozen():
 		return "the volume's allocations to stop"
 	case caughtUp([]*state.Volume{i.v}):
-		return "the group's other allocations to become healthy, or for its other volumes"
+		return "that node to fetch the images, the group's other allocations to become healthy, or its other volumes"
 	}
 	return "the target to catch up"
 }
