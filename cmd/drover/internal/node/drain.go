@@ -133,6 +133,7 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 	}
 	_, err = fmt.Fprintf(a.Out, "Node %s %s after %.1f s. To allow new allocations: %s\n", n.Name, outcome,
 		time.Since(started).Seconds(), suggest.Command("node eligibility --enable", "", n.Name))
+	monitor.warnUnplaced(ctx)
 	PrintRemoveHint(a, n.Name)
 	return err
 }

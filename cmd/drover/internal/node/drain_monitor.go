@@ -28,7 +28,8 @@ type DrainMonitor struct {
 	Remaining    []api.AllocListItem // allocations that have yet to stop
 	ignoreSystem bool                // allocations of system jobs keep running
 	systemAllocs int
-	failingSince time.Time // when requests started to fail, or the node stopped being ready
+	services     []api.AllocListItem // one allocation of each service group that the node had
+	failingSince time.Time           // when requests started to fail, or the node stopped being ready
 	lastLine     string
 }
 
@@ -77,6 +78,7 @@ func (m *DrainMonitor) poll(ctx context.Context) (done bool, err error) {
 		return m.ignoreSystem && x.JobType == state.JobTypeSystem
 	})
 	m.systemAllocs = all - len(m.Remaining)
+	m.noteServices()
 	switch {
 	case n.Status == state.NodeStatusDown:
 		return true, fmt.Errorf("node %s is down: its allocations are being rescheduled on other nodes\n  The drain "+
@@ -93,6 +95,29 @@ func (m *DrainMonitor) poll(ctx context.Context) (done bool, err error) {
 			humanize.Plural(len(m.Remaining), "allocation"))
 	}
 	return true, nil
+}
+
+// noteServices records the service groups of the remaining allocations.
+func (m *DrainMonitor) noteServices() {
+	for _, x := range m.Remaining {
+		sameGroup := func(o api.AllocListItem) bool {
+			return o.Namespace == x.Namespace && o.JobID == x.JobID && o.TaskGroup == x.TaskGroup
+		}
+		if x.JobType == state.JobTypeService && !slices.ContainsFunc(m.services, sameGroup) {
+			m.services = append(m.services, x)
+		}
+	}
+}
+
+// warnUnplaced names the services that have left the node and found no other. It skips jobs that it cannot read.
+func (m *DrainMonitor) warnUnplaced(ctx context.Context) {
+	for _, x := range m.services {
+		j, _, err := m.Client.Job(ctx, x.JobID, api.QueryOptions{Namespace: x.Namespace})
+		if err == nil && j.Blocked != nil && j.Blocked.Groups[x.TaskGroup] > 0 {
+			fmt.Fprintf(m.Err, "Warning: %s has stopped, and its job has an allocation that cannot be placed: %s\n"+
+				"  Details: %s\n", x.Name, j.Blocked.Reason, job.CommandLine(m.App, "why", x.Namespace, x.JobID))
+		}
+	}
 }
 
 // printOnce prints line unless it is the same as the previous line.
@@ -128,9 +153,11 @@ func (m *DrainMonitor) explainBlocked(ctx context.Context, n *api.NodeView) (str
 		if err != nil && !cli.IsNotFound(err) {
 			return "", err
 		}
-		if err == nil && j.Blocked != nil && j.Blocked.Groups[x.TaskGroup] > 0 {
-			fmt.Fprintf(&out, "\n    %s is waiting for capacity on another node: %s\n    Details: %s", x.JobID,
-				j.Blocked.Reason,
+		if err != nil {
+			continue
+		}
+		if reason := waitReason(j, x.TaskGroup); reason != "" {
+			fmt.Fprintf(&out, "\n    %s %s\n    Details: %s", x.JobID, reason,
 				job.CommandLine(m.App, "why", x.Namespace, x.JobID))
 		}
 	}
@@ -143,6 +170,17 @@ func (m *DrainMonitor) explainBlocked(ctx context.Context, n *api.NodeView) (str
 			suggest.Command("node drain --force", "", n.Name))
 	}
 	return out.String(), nil
+}
+
+// waitReason returns what keeps an allocation of a group on its node, or "".
+func waitReason(j *api.JobView, group string) string {
+	switch p := j.JobSummary.Condition.Preparation; {
+	case p != nil && p.TaskGroup == group && p.Status.Error != "":
+		return "keeps running, because its replacement cannot start: " + p.Status.Error
+	case j.Blocked != nil && j.Blocked.Groups[group] > 0:
+		return "is waiting for capacity on another node: " + j.Blocked.Reason
+	}
+	return ""
 }
 
 // AllocNames formats the names of allocations for a message.
