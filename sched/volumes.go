@@ -39,8 +39,10 @@ type volumePlacer struct {
 	diffs    map[state.JobKey]*jobDiff // only of jobs that may fall back
 }
 
-// successor returns a user with the version that starts where its volumes go, which need not be the newest. An empty
-// slot also takes its older version if nothing else fits, so that version is returned for it if orOlder is set.
+func (p *volumePlacer) Successor(u storage.User) storage.User { return p.successor(u, false) }
+
+// successor is like Successor. With orOlder, it returns the older version for an empty slot, which gets that version if
+// the new one fits nowhere.
 func (p *volumePlacer) successor(u storage.User, orOlder bool) storage.User {
 	job := p.snap.Job(u.Job.Namespace, u.Job.ID)
 	if job == nil || !mayRollBack(job) {

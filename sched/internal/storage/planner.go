@@ -13,6 +13,8 @@ const maxCommands = 32
 
 // Placer answers questions about allocations with the scheduler's filters.
 type Placer interface {
+	// Successor returns a user with the version that starts where its volumes go, which need not be the newest.
+	Successor(u User) User
 	// Rejections returns why the users would not fit on a node if the volumes with the given keys were there.
 	Rejections(users []User, keys []string, nodeID string) []string
 	// Reserve sets aside the resources of the users on a node for the following calls.
@@ -40,7 +42,7 @@ type Planner struct {
 
 // NewPlanner returns a planner for a snapshot and a cluster time.
 func NewPlanner(snap *state.Snapshot, now int64, placer Placer) *Planner {
-	p := &Planner{snap: snap, now: now, placer: placer, units: unitsOf(snap), used: snap.PoolUsage(),
+	p := &Planner{snap: snap, now: now, placer: placer, units: unitsOf(snap, placer), used: snap.PoolUsage(),
 		frozen: map[state.JobKey]bool{}, failedDisks: map[string]bool{}}
 	for v := range snap.PoolVolumes() {
 		for _, m := range v.Pool.Members {

@@ -22,6 +22,7 @@ func (p testPlacer) Rejections(_ []User, _ []string, nodeID string) []string {
 func (p testPlacer) InScope(_ User, nodeID string) bool {
 	return p.Node(nodeID).NodePool == state.NodePoolDefault
 }
+func (testPlacer) Successor(u User) User    { return u }
 func (testPlacer) Reserve([]User, string)   {}
 func (testPlacer) Admits(User, string) bool { return true }
 func (testPlacer) MayStop(u User) bool      { return u.Job.Priority == 0 }

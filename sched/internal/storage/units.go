@@ -60,7 +60,7 @@ func (u *unit) nameOf(v *state.Volume) string {
 
 // unitsOf partitions the pool volumes into units. Those that are moving come first, so that their targets are reserved
 // before others are chosen.
-func unitsOf(snap *state.Snapshot) (units []*unit) {
+func unitsOf(snap *state.Snapshot, placer Placer) (units []*unit) {
 	byKey := map[string]*unit{}
 	for v := range snap.PoolVolumes() {
 		byKey[v.Key()] = &unit{volumes: []*state.Volume{v}}
@@ -74,7 +74,7 @@ func unitsOf(snap *state.Snapshot) (units []*unit) {
 		}
 		j = snap.WithRetainedGroups(j)
 		for i := range j.TaskGroups {
-			addUsers(snap, byKey, j, &j.TaskGroups[i])
+			addUsers(snap, placer, byKey, j, &j.TaskGroups[i])
 		}
 	}
 	joinReported(snap, byKey)
@@ -109,8 +109,8 @@ func joinReported(snap *state.Snapshot, byKey map[string]*unit) {
 }
 
 // addUsers adds the indexes of a group to the units of their volumes, and merges the units that an index connects.
-func addUsers(snap *state.Snapshot, byKey map[string]*unit, j *state.Job, g *state.TaskGroup) {
-	if !g.MountsVolumes() {
+func addUsers(snap *state.Snapshot, placer Placer, byKey map[string]*unit, j *state.Job, g *state.TaskGroup) {
+	if !g.MountsVolumes() && !fallbackMountsVolumes(snap, j, g) {
 		return
 	}
 	requests, live := snap.VolumeRequests(j, g), map[int]*state.Alloc{}
@@ -127,8 +127,23 @@ func addUsers(snap *state.Snapshot, byKey map[string]*unit, j *state.Job, g *sta
 		if state.RunsToEnd(j.Type) && live[index] == nil && j.Blocked == nil { // it has finished
 			continue
 		}
-		addUser(snap, byKey, User{Job: j, Group: g, Index: index, Alloc: live[index]}, requests)
+
+		user, mounted := User{Job: j, Group: g, Index: index, Alloc: live[index]}, requests
+		if next := placer.Successor(user); next.Job != j {
+			mounted = snap.VolumeRequests(next.Job, next.Group)
+		}
+		addUser(snap, byKey, user, mounted)
 	}
+}
+
+// fallbackMountsVolumes reports whether a group has volumes in a version that its deployment may still return to.
+func fallbackMountsVolumes(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) bool {
+	if j.Rollout == nil || j.Rollout.Status == state.RolloutSuccessful {
+		return false
+	}
+
+	older := snap.FallbackVersion(j, g.Name)
+	return older != nil && older.Group(g.Name) != nil && older.Group(g.Name).MountsVolumes()
 }
 
 func addUser(snap *state.Snapshot, byKey map[string]*unit, user User, requests []state.VolumeRequest) {

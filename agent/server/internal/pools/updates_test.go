@@ -129,6 +129,27 @@ func TestVolumeFollowsTheVersionThatServes(t *testing.T) {
 	}
 }
 
+func TestVolumeKeepsItsUserAfterAFailedVersionDropsIt(t *testing.T) {
+	for name, body := range map[string]string{
+		"renamed": `singleton = true; volume "v" {; source = "typo"; }`,
+		"removed": `singleton = true; constraint {; attribute = "${node.unique.name}"; value = "typo"; }`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, _ := newUpdateWorld(t, "")
+			w.run("db", body)
+			w.failDeployment()
+
+			w.drain("a")
+			w.answerPreparations(state.PreparationStatus{Error: "no such variable"})
+			w.wantVersionOn("a", 0)
+
+			w.kill("a")
+			w.settle()
+			w.wantVersionOn("b", 0)
+		})
+	}
+}
+
 func TestVolumeDoesNotMoveToWhereOnlyAFailedVersionFits(t *testing.T) {
 	w, update := newUpdateWorld(t, "")
 	w.run("other", fmt.Sprintf(filler, "b"))
