@@ -174,9 +174,12 @@ func (m *DrainMonitor) explainBlocked(ctx context.Context, n *api.NodeView) (str
 
 // waitReason returns what keeps an allocation of a group on its node, or "".
 func waitReason(j *api.JobView, group string) string {
-	switch p := j.JobSummary.Condition.Preparation; {
-	case p != nil && p.TaskGroup == group && p.Status.Error != "":
-		return "keeps running, because its replacement cannot start: " + p.Status.Error
+	c := j.JobSummary.Condition
+	isAwaited := c.Preparation != nil && c.Preparation.TaskGroup == group && c.Code != state.JobDeploymentFailed
+
+	switch {
+	case isAwaited && c.Preparation.Status.Error != "":
+		return "keeps running, because its replacement cannot start: " + c.Preparation.Status.Error
 	case j.Blocked != nil && j.Blocked.Groups[group] > 0:
 		return "is waiting for capacity on another node: " + j.Blocked.Reason
 	}

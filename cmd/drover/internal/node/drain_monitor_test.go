@@ -65,6 +65,12 @@ func TestDrainNamesAFailedPreparation(t *testing.T) {
 		strings.Contains(out, "Warning") {
 		t.Errorf("got:\n%s", out)
 	}
+
+	// The stable version moves then, so the error is not what the drain waits for.
+	j.JobSummary.Condition.Code = state.JobDeploymentFailed
+	if out := monitorDrain(t, j); strings.Contains(out, "no such image") {
+		t.Errorf("after the deployment has failed, got:\n%s", out)
+	}
 }
 
 func TestDrainWarnsOfAServiceThatFoundNoNode(t *testing.T) {
