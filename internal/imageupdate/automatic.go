@@ -51,7 +51,8 @@ func Due(snap *state.Snapshot, j *state.Job, date int64) []state.NewerImage {
 	}
 
 	source := snap.StackSource(j.Namespace, j.Stack)
-	if paused := source != nil && source.Paused != ""; paused || !healthy(snap, j) {
+	paused := source != nil && source.Paused != ""
+	if paused || stoppedGroup(j) != nil || !healthy(snap, j) || dataOnIneligibleNode(snap, j) {
 		return nil
 	}
 
@@ -70,6 +71,29 @@ func healthy(snap *state.Snapshot, j *state.Job) bool {
 	c := jobcondition.Of(snap, j)
 	settled := c.Code == state.JobIsServing || c.Code == state.JobIsSleeping || c.Code == state.JobIsRolledBack
 	return settled && c.Ready >= c.Wanted
+}
+
+// stoppedGroup returns a group that only a user can start, or nil. A deployment would succeed without trying the newer
+// image there, and so leave no version to return to.
+func stoppedGroup(j *state.Job) *state.TaskGroup {
+	for i := range j.TaskGroups {
+		if g := &j.TaskGroups[i]; g.Count == 0 && g.Schedule == nil && g.Scaling == nil {
+			return g
+		}
+	}
+	return nil
+}
+
+// dataOnIneligibleNode reports whether a group with data runs on a node that accepts no replacement. The update would
+// fail, and its digest would count as tried.
+func dataOnIneligibleNode(snap *state.Snapshot, j *state.Job) bool {
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		g, n := j.Group(a.TaskGroup), snap.Node(a.NodeID)
+		if a.IsToRun() && g != nil && g.KeepsData() && n != nil && !n.TakesWork() {
+			return true
+		}
+	}
+	return false
 }
 
 // inProgress reports whether an automatic update of a job is being deployed or rolled back.
@@ -132,6 +156,10 @@ func Obstacle(snap *state.Snapshot, j *state.Job, date int64) string {
 	for _, n := range Newer(snap, j) {
 		if n.Refusal != "" {
 			return sentence.From(fmt.Sprintf("the newer build of image %s was refused: %s", n.Image, n.Refusal))
+		}
+		if g := stoppedGroup(j); g != nil && n.UpdateAt != 0 && n.UpdateAt <= date {
+			return fmt.Sprintf("Image %s has a newer build, but group %q has a count of 0. Start the group, or remove "+
+				"it.", n.Image, g.Name)
 		}
 	}
 	return ""

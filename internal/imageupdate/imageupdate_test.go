@@ -57,6 +57,16 @@ func source(text string) st.Change {
 	return movedAnd(st.Row(row))
 }
 
+// emptyGroup adds a copy of the job's group that has a count of 0.
+func emptyGroup(edit func(*state.TaskGroup)) st.Change {
+	return job(func(j *state.Job) {
+		g := j.TaskGroups[0]
+		g.Name, g.Count, g.Volumes = "other", 0, nil
+		edit(&g)
+		j.TaskGroups = append(j.TaskGroups, g)
+	})
+}
+
 func imageVolume(c *st.Cluster) {
 	c.Alloc.TaskStates = state.MakeTaskStates(map[string]state.TaskState{
 		"main": {State: state.TaskRunning, StartedAt: 1, ImageVolumes: state.ImageVolumesKept},
@@ -105,35 +115,40 @@ func TestNextJob(t *testing.T) {
 		return st.All(job(func(j *state.Job) { j.Stack = "shop" }),
 			st.Row(&state.StackSource{Namespace: "default", Name: "shop", Paused: paused}))
 	}
-	secondGroup := job(func(j *state.Job) {
-		g := j.TaskGroups[0]
-		g.Name, g.Count, g.Update.ImageAge = "other", 0, 2*time.Hour
-		j.TaskGroups = append(j.TaskGroups, g)
-	})
+	scheduled := func(age time.Duration) st.Change {
+		return emptyGroup(func(g *state.TaskGroup) { g.Schedule, g.Update.ImageAge = &state.GroupSchedule{}, age })
+	}
+
+	ineligible := movedAnd(func(c *st.Cluster) { c.Node("a").Eligibility = state.NodeIneligible })
 
 	isNext := func(c *st.Cluster) bool { return new(Schedule).NextJob(c.Snapshot(), c.Now) != nil }
 	st.Check(t, nil, isNext, st.Cases[bool]{
 		true: {
 			"due":                     moved(nil),
+			"scheduled group":         scheduled(0),
+			"autoscaled group":        emptyGroup(func(g *state.TaskGroup) { g.Scaling = &state.Scaling{} }),
+			"no data on that node":    st.All(ineligible, st.Stateless),
 			"followed stack":          inStack(""),
 			"a user deploys another":  updating(0, "ann"),
 			"another update is stuck": updating(time.Hour, Actor),
 		},
 		false: {
-			"too young":             moved(func(r *state.ImageCheck) { r.Since++ }),
-			"endless wait":          job(func(j *state.Job) { j.TaskGroups[0].Update.ImageAge = math.MaxInt64 }),
-			"another group's wait":  secondGroup,
-			"last check has failed": moved(func(r *state.ImageCheck) { r.Error = "down" }),
-			"notify":                job(func(j *state.Job) { j.TaskGroups[0].Update.NewerImages = "" }),
-			"tried":                 job(func(j *state.Job) { j.TriedImages = []string{tag + "@" + build("2")} }),
-			"deploying":             job(func(j *state.Job) { j.Rollout.Status = state.RolloutRunning }),
-			"failed":                job(func(j *state.Job) { j.Rollout.Status = state.RolloutFailed }),
-			"never stable":          job(func(j *state.Job) { j.Rollout.Groups = nil }),
-			"a replica is missing":  job(func(j *state.Job) { j.TaskGroups[0].Count = 2 }),
-			"node down":             movedAnd(st.Down("a")),
-			"paused stack":          inStack("user"),
-			"data in a VOLUME":      movedAnd(imageVolume),
-			"another update":        updating(time.Minute, Actor),
+			"too young":               moved(func(r *state.ImageCheck) { r.Since++ }),
+			"endless wait":            job(func(j *state.Job) { j.TaskGroups[0].Update.ImageAge = math.MaxInt64 }),
+			"another group's wait":    scheduled(2 * time.Hour),
+			"stopped group":           emptyGroup(func(*state.TaskGroup) {}),
+			"last check has failed":   moved(func(r *state.ImageCheck) { r.Error = "down" }),
+			"notify":                  job(func(j *state.Job) { j.TaskGroups[0].Update.NewerImages = "" }),
+			"tried":                   job(func(j *state.Job) { j.TriedImages = []string{tag + "@" + build("2")} }),
+			"deploying":               job(func(j *state.Job) { j.Rollout.Status = state.RolloutRunning }),
+			"failed":                  job(func(j *state.Job) { j.Rollout.Status = state.RolloutFailed }),
+			"never stable":            job(func(j *state.Job) { j.Rollout.Groups = nil }),
+			"a replica is missing":    job(func(j *state.Job) { j.TaskGroups[0].Count = 2 }),
+			"node down":               movedAnd(st.Down("a")),
+			"data on ineligible node": ineligible,
+			"paused stack":            inStack("user"),
+			"data in a VOLUME":        movedAnd(imageVolume),
+			"another update":          updating(time.Minute, Actor),
 		},
 	})
 }
@@ -173,11 +188,12 @@ func TestObstacle(t *testing.T) {
 	st.Check(t, nil, func(c *st.Cluster) bool { return Obstacle(c.Snapshot(), c.Job, c.Now) != "" }, st.Cases[bool]{
 		true: {
 			"two days": failingFor(warnAfter), "refused": refused("db"), "VOLUME": movedAnd(imageVolume),
-			"nothing to follow": image(tag),
+			"nothing to follow": image(tag), "stopped group": emptyGroup(func(*state.TaskGroup) {}),
 		},
 		false: {
 			"moved": moved(nil), "less than two days": failingFor(warnAfter - 1), "another job": refused("web"),
 			"stopped": job(func(j *state.Job) { j.Stop = true }), "passive": st.All(refused("db"), st.Passive),
+			"stopped group, nothing due": emptyGroup(func(g *state.TaskGroup) { g.Update.ImageAge = 2 * time.Hour }),
 		},
 	})
 }
