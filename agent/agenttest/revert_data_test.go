@@ -3,12 +3,16 @@ package agenttest
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
 )
 
@@ -380,6 +384,33 @@ func TestAutomaticRevertDataIsNarrow(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The old release is deployed again before the new one has failed, and cannot start on the migrated data.
+func TestAutomaticRevertDataAfterAnOvertakenUpdate(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		l.deploy(revertingJob("a", false))
+		l.primary("pg").Machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) {
+			data, _ := os.ReadFile(filepath.Join(spec.Volumes[0].Source, "data"))
+			if strings.Contains(string(data), "+b") {
+				return nil, errors.New("the schema is too new")
+			}
+			r := &releaseRun{log: l, spec: spec}
+			r.write("+")
+			return r, nil
+		})
+
+		hanging := revertingJob("b", false)
+		hanging.TaskGroups[0].Update.MinHealthyTime = 2 * time.Minute
+		l.submit(l.via, hanging)
+		time.Sleep(30 * time.Second)
+		l.submit(l.via, revertingJob("a", false))
+
+		kept := l.awaitRestore("pg", state.RestoreDone).Previous
+		l.settle("db")
+		l.wantData("pg", "", "+a-a+a")
+		l.wantData("pg", kept, "+a-a+b-b")
+	})
 }
 
 func TestAutomaticRevertDataAfterARename(t *testing.T) {

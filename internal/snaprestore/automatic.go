@@ -63,7 +63,8 @@ func Obstacle(snap *state.Snapshot, j *state.Job) string {
 func ownSnapshots(snap *state.Snapshot, j, stable *state.Job,
 	group string) (volumes []state.RestoredSnapshot, obstacle string) {
 	g := j.Group(group)
-	if !g.Update.RevertData || (stable.Group(group) != nil && state.SameWork(stable, j, group)) {
+	unchanged := stable.Group(group) != nil && state.SameWork(stable, j, group)
+	if !g.Update.RevertData || (unchanged && !overtakesUpdate(snap, j, group)) {
 		return nil, ""
 	}
 
@@ -89,6 +90,16 @@ func ownSnapshots(snap *state.Snapshot, j, stable *state.Job,
 		return nil, obstacle
 	}
 	return volumes, ""
+}
+
+// overtakesUpdate reports whether a version has interrupted the deployment of other tasks in a group, whose changes to
+// the data remain. The revert of a commit does that, and its old tasks may then fail on the migrated data.
+func overtakesUpdate(snap *state.Snapshot, j *state.Job, group string) bool {
+	last := snap.JobVersion(j.Namespace, j.ID, j.Version-1)
+	if last == nil || last.Rollout == nil || last.Group(group) == nil {
+		return false
+	}
+	return last.Rollout.Status == state.RolloutCancelled && !last.Rollout.Undone && !state.SameWork(last, j, group)
 }
 
 // snapshotFlaw describes a volume whose snapshot may lack writes of the stable version, or returns "".
@@ -164,7 +175,8 @@ func ranSince(snap *state.Snapshot, j, stable *state.Job, key string) bool {
 		switch {
 		case v == nil || v.Group(a.TaskGroup) == nil:
 		case !slices.Contains(snap.VolumeKeysOn(v, v.Group(a.TaskGroup), a.Index, nil), key):
-		case a.JobVersion <= stable.Version:
+		case a.JobVersion <= stable.Version,
+			a.CreateIndex < v.JobModifyIndex && state.SameWork(stable, v, a.TaskGroup): // it was updated in place
 			lastOld = max(lastOld, a.CreateIndex)
 		case firstNew == 0 || a.CreateIndex < firstNew:
 			firstNew = a.CreateIndex
