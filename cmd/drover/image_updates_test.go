@@ -350,6 +350,21 @@ func TestStackRevertAfterAnAutomaticUpdateNeedsAVersion(t *testing.T) {
 	})
 }
 
+func TestAdviceUndoesAFailedAutomaticUpdateOfAStack(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := crashingCluster(t)
+		file := h.file("shop.hcl", withVolume(twoGroups(autoImages, autoData)))
+		h.must("apply", "-f", file, "--stack", "shop", "--yes")
+		time.Sleep(time.Minute)
+		h.machine.Publish(otherTag, buildDigest("8"))
+		h.awaitAutomaticUpdate("0")
+
+		h.wantOutput("job status shop", 0, "v1 failed", "drover stack revert --data shop")
+		h.wantOutput("stack revert --data shop --yes", 0, `snapshot "update-shop-1"`)
+		h.wantDigests("shop", "17")
+	})
+}
+
 func TestRepeatedJobUpdateReportsTheFailure(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := crashingCluster(t)

@@ -52,8 +52,9 @@ func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *
 }
 
 // checkDefaultRevert refuses to choose a version if the newest one is an automatic update. The user may not know of it,
-// and mean the release before it.
-func checkDefaultRevert(ctx context.Context, c *api.Client, stack *api.StackView) error {
+// and mean the release before it. With data, an update that has failed is the exception, because its report recommends
+// that command.
+func checkDefaultRevert(ctx context.Context, c *api.Client, stack *api.StackView, data bool) error {
 	if len(stack.Versions) < 2 || stack.Versions[0].Reason == "" {
 		return nil
 	}
@@ -70,7 +71,8 @@ func checkDefaultRevert(ctx context.Context, c *api.Client, stack *api.StackView
 			return err
 		}
 		for _, v := range history.Versions {
-			if v.Version == member.Version && v.SubmittedBy == imageupdate.Actor {
+			recommended := data && v.Rollout.Failed() && !v.Rollout.Undone
+			if v.Version == member.Version && v.SubmittedBy == imageupdate.Actor && !recommended {
 				return fmt.Errorf("cannot choose a version of stack %q: version %d is an automatic update (%s)\n"+
 					"  To undo only that update, pass --to %d. An earlier version undoes it too; list them with %s",
 					stack.Name, newest.Version, cli.OneLine(newest.Reason), previous.Version,

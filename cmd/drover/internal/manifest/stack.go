@@ -183,7 +183,7 @@ Exit codes are the same as for "drover job run".`,
 				return err
 			}
 			if to.Value == nil {
-				if err := checkDefaultRevert(ctx, c, stack); err != nil {
+				if err := checkDefaultRevert(ctx, c, stack, data); err != nil {
 					return err
 				}
 			}
