@@ -107,9 +107,9 @@ func (m *member) result(snap *state.Snapshot, now int64, explain verdict.Explain
 // crashLoopRestarts exceeds the restarts of a task that only waits briefly for another.
 const crashLoopRestarts = 3
 
-// crashes reports whether an allocation of the applied version is in a crash loop.
+// crashes reports whether a job that has not drifted is in a crash loop. It may have a newer image by now.
 func (m *member) crashes(snap *state.Snapshot) bool {
-	if m.applied == nil || m.applied != m.current || m.current.Stop {
+	if m.current == nil || m.change != "" {
 		return false
 	}
 
