@@ -69,6 +69,27 @@ func TestGitCommitWaitsForARestore(t *testing.T) {
 	})
 }
 
+func TestGitRevertedCommitIsNotRecommended(t *testing.T) {
+	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
+		wantAdvice := func(verb string) {
+			t.Helper()
+			o, err := c.client().Overview(t.Context())
+			c.must(nil, err)
+			drift := o.Warnings[len(o.Warnings)-1]
+			if !strings.Contains(drift.What, "differs") || !strings.Contains(drift.Suggestions[0].Command, verb) {
+				t.Errorf("got %+v, want the advice %q", drift, verb)
+			}
+		}
+
+		c.deploy("two", "deployed")
+		c.must(c.client().StopJob(t.Context(), "shop", false, api.WriteOptions{}))
+		wantAdvice("stack sync")
+
+		c.must(c.client().RevertStack(t.Context(), "shop", 0, api.WriteOptions{}))
+		wantAdvice("stack pause")
+	})
+}
+
 func TestGitWarningsOfARunAreInHealth(t *testing.T) {
 	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
 		c.git.setResult(&gitapply.Result{Outcome: gitapply.Applied, Warnings: []string{"web is not built"}})

@@ -87,12 +87,7 @@ func (o *overview) sourceWarnings(src *state.StackSource) (out []state.Problem) 
 	}
 
 	if drift := stacksource.Drift(o.snap, src); len(drift) > 0 {
-		if more := len(drift) - maxNamed; more > 0 {
-			drift = append(drift[:maxNamed], fmt.Sprintf("and %d more", more))
-		}
-		why := sentence.From(strings.Join(drift, ", ")) + " The next change of the directory applies its files again."
-		out = append(out, sourceProblem(src, "differs from commit "+stacksource.Short(src.Applied.Commit), why,
-			"Apply the newest commit now", "sync"))
+		out = append(out, o.driftWarning(src, drift))
 	}
 
 	if run := src.LastRun; run != nil && run.Applied && len(run.Warnings) > 0 {
@@ -105,6 +100,27 @@ func (o *overview) sourceWarnings(src *state.StackSource) (out []state.Problem) 
 			oneSentence(r.Error), "See the settings", "status"))
 	}
 	return out
+}
+
+// driftWarning reports how a stack differs from its commit. After a rollback, it does not recommend applying that
+// commit, which would repeat the failure or the migration.
+func (o *overview) driftWarning(src *state.StackSource, drift []string) state.Problem {
+	if more := len(drift) - maxNamed; more > 0 {
+		drift = append(drift[:maxNamed], fmt.Sprintf("and %d more", more))
+	}
+	what := "differs from commit " + stacksource.Short(src.Applied.Commit)
+	why := sentence.From(strings.Join(drift, ", ")) + " The next change of the directory applies its files again."
+
+	running := stacksource.RunningCommit(o.snap, src)
+	if running == "" || running == src.Applied.Commit {
+		return sourceProblem(src, what, why, "Apply the newest commit now", "sync")
+	}
+
+	why += " The stack has returned to commit " + stacksource.Short(running) + ", so fix the repository first."
+	if src.Paused != "" {
+		return sourceProblem(src, what, why, "See the versions", "status")
+	}
+	return sourceProblem(src, what, why, "Until then, keep commits from being applied", "pause")
 }
 
 // ofCommit returns what follows the number of a job's version in a problem: the commit that created it, if any.
