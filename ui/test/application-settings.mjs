@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { startApplications } from "./applications-data.mjs";
-import { auditTab } from "./audit.mjs";
+import { auditDialog, auditTab } from "./audit.mjs";
 import { call, waitUntil } from "./cluster.mjs";
 import { newPage } from "./fixtures.mjs";
 import { importSource } from "./source.mjs";
@@ -49,6 +49,17 @@ describe("the settings and data of an application", () => {
   }
   const deployed = (summary) => expectText(`${summary}. The release has been deployed.`);
 
+  test("the Settings tab and its dialogs are accessible", async () => {
+    await open("shop", "settings");
+    await expectText("SESSION_KEY");
+    assert.deepEqual(await auditTab(page, "application-settings"), []);
+
+    const buttons = { add: "Add value…", change: "Change… SESSION_KEY", remove: "Remove… SESSION_KEY" };
+    for (const [name, label] of Object.entries(buttons)) {
+      assert.deepEqual(await auditDialog(page, `application-value-${name}`, label), []);
+    }
+  });
+
   test("a host name is added and removed, and another application's is refused", async () => {
     const allocations = async () => (await get("job/shop/allocations")).map((a) => a.ID).sort();
     const running = await allocations();
@@ -57,7 +68,7 @@ describe("the settings and data of an application", () => {
     await submit("Add host name…", { "Host name": "blog.example.com" });
     await dialog().getByRole("alert").waitFor();
     await dialog().getByText("The next apply overrides").waitFor();
-    assert.deepEqual(await auditTab(page, "application-settings"), []);
+    assert.deepEqual(await auditTab(page, "application-host"), []);
 
     await dialog().getByLabel("Host name").fill("store.example.com");
     await dialog().locator(".btn.primary:enabled").waitFor();
@@ -87,6 +98,7 @@ describe("the settings and data of an application", () => {
 
   test("a Kubernetes secret changes in its variable", async () => {
     await open("search", "settings");
+    assert.deepEqual(await auditDialog(page, "application-variable", "Change… API_KEY"), []);
     await submit("Change… API_KEY", { "New value": "not-for-pages-4" });
     await expectText("The value is stored");
     assert.deepEqual(await auditTab(page, "application-environment"), []);
@@ -98,6 +110,7 @@ describe("the settings and data of an application", () => {
     await expectText("in db at /var/lib/postgresql/data");
     await expectText("Backups are not set up");
     await page.getByRole("cell", { name: "before release v2", exact: true }).waitFor();
+    assert.deepEqual(await auditDialog(page, "application-snapshot", "Take snapshot…"), []);
     await submit("Take snapshot…", { "Name (optional)": "friday" });
     await waitUntil("it is listed", () => page.getByRole("cell", { name: "friday" }).count());
     assert.deepEqual(await auditTab(page, "application-data"), []);

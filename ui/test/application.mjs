@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { startApplications } from "./applications-data.mjs";
-import { auditTab } from "./audit.mjs";
+import { auditDialog, auditTab } from "./audit.mjs";
 import { call, waitUntil } from "./cluster.mjs";
 import { browserErrors, newPage } from "./fixtures.mjs";
 
@@ -42,6 +42,13 @@ describe("the page of an application", () => {
     await expectLabels("worker");
   });
 
+  test("the dialogs are accessible", async () => {
+    const buttons = { stop: "Stop for maintenance…", restart: "Restart…", scale: "Scale…", run: "Run now…" };
+    for (const [name, label] of Object.entries(buttons)) {
+      assert.deepEqual(await auditDialog(tab, `application-${name}`, label), []);
+    }
+  });
+
   test("running a command shows the output of the new run", async () => {
     await button("Logs", row("Scheduled commands", "report")).click();
     await expectLabels("report");
@@ -59,6 +66,7 @@ describe("the page of an application", () => {
     };
     await tab.locator(".title").getByRole("link", { name: "Shell" }).click();
     await expectShell("web");
+    assert.deepEqual(await auditTab(tab, "application-shell"), []);
     await tab.goBack();
     await row("Processes", "db").getByRole("link", { name: "Shell" }).click();
     await expectShell("db");
@@ -76,6 +84,7 @@ describe("the page of an application", () => {
     await button("Stop", dialog()).click();
     await tab.locator(".title").getByText("stopped", { exact: true }).waitFor();
 
+    assert.deepEqual(await auditDialog(tab, "application-start", "Start…"), []);
     await button("Start…").click();
     await button("Start", dialog()).click();
     await row("Processes", "search-indexer").getByText("2 of 2").waitFor();
@@ -92,6 +101,7 @@ describe("the page of an application", () => {
     await button("Update…").click();
     assert.equal(await dialog().locator("del").innerText(), Digest.slice(7, 19));
     assert.equal(await dialog().locator("ins").innerText(), Newest.slice(7, 19));
+    assert.deepEqual(await auditTab(tab, "application-update"), []);
     await button("Update", dialog()).click();
     await button("Update…").waitFor({ state: "detached" });
     assert.ok((await job("blog")).TaskGroups[0].Tasks[0].Config.image.endsWith(Newest));
@@ -102,6 +112,7 @@ describe("the page of an application", () => {
     await region("Problem").getByText("PAYMENT_KEY").waitFor();
     assert.ok((await region("Problem").boundingBox()).y < (await region("Processes").boundingBox()).y);
     await region("Problem").getByText("Its replica keeps crashing").waitFor();
+    assert.deepEqual(await auditTab(tab, "application-crashing"), []);
     await open("wiki");
     await region("Git problems").getByText("was not applied").waitFor();
   });

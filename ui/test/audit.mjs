@@ -47,12 +47,24 @@ export async function auditTab(tab, name) {
           ...(await axeViolations(tab, name, options)).map((b) => `${name}, ${colorScheme}, ${width} px: ${b}`),
         );
     }
-    const overflow = await tab.evaluate(() =>
-      Math.max(...["html", "main"].map((s) => document.querySelector(s)).map((e) => e.scrollWidth - e.clientWidth)),
-    );
+    const overflow = await tab
+      .locator("html, main, dialog[open] > .empty")
+      .evaluateAll((all) => Math.max(...all.map((e) => e.scrollWidth - e.clientWidth)));
     if (overflow > 0) findings.push(`${name} scrolls sideways by ${overflow} px at ${width} px`);
   }
   await tab.setViewportSize(initialSize);
   await tab.emulateMedia({ colorScheme: "light" });
+  return findings;
+}
+
+/** Opens the dialog of the first button with a name, audits it and closes it again. */
+export async function auditDialog(tab, name, button) {
+  const dialog = tab.locator("dialog[open]");
+  await tab.getByRole("button", { name: button }).first().click();
+  await dialog.locator(".dialog-footer").waitFor();
+  const findings = await auditTab(tab, name);
+
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await dialog.waitFor({ state: "hidden" });
   return findings;
 }

@@ -78,6 +78,7 @@ describe("the first page", () => {
       return text.includes("current");
     });
     assert.equal(new Set(marks).size, 2);
+    assert.deepEqual(await auditTab(admin, "variables-env-files"), []);
   });
 
   test("lets a developer deploy from each input, and then shows the application", async () => {
@@ -114,7 +115,9 @@ describe("the first page", () => {
   test("stays quick and searchable with 500 applications", async (t) => {
     const total = (await call(cluster.url, "GET", "/v1/applications?namespace=*")).length;
     const ids = Array.from({ length: 500 - total }, (_, i) => `site-${String(i).padStart(3, "0")}`);
-    await Promise.all(ids.map((id) => runJob(cluster.url, id, { count: 0 })));
+    // A busy machine cannot serve hundreds of new connections before they time out.
+    while (ids.length > 0) await Promise.all(ids.splice(0, 25).map((id) => runJob(cluster.url, id, { count: 0 })));
+
     const timed = async (what, limit, step) => {
       const start = Date.now();
       await step();

@@ -116,6 +116,7 @@ describe("releases", () => {
     await confirm("Resume");
     await button(page, "Sync now…").click();
     await dialog().getByText("It undoes rollbacks").waitFor();
+    assert.deepEqual(await auditTab(page, "releases-sync"), []);
     await confirm("Sync now");
     await running((await get("stack/docs/source")).LastRun.Commit.slice(0, 7));
   });

@@ -58,6 +58,12 @@ describe("the everyday tasks of a developer", () => {
   }
   const openApplication = (name) => click(link(name, region("Applications")));
   const openTab = (name) => click(link(name, page.getByRole("navigation", { name: "Application", exact: true })));
+
+  /** Types without a click, so the dialog must have focused the field. */
+  async function type(label, text) {
+    await dialog().getByLabel(label, { exact: true }).and(page.locator(":focus")).waitFor();
+    await page.keyboard.type(text);
+  }
   async function confirm(name) {
     await button(name, dialog()).click();
     await dialog().waitFor({ state: "hidden" });
@@ -154,7 +160,7 @@ describe("the everyday tasks of a developer", () => {
     await openApplication("shop");
     await openTab("Settings");
     await click(row("Environment", "GREETING").getByRole("button", { name: /^Change/ }));
-    await dialog().getByLabel("New value").fill("good morning");
+    await type("New value", "good morning");
     await confirm("Change");
     await expectSite("https://shop.test", { text: "good morning\nfirst\n" });
     await expectDeployed("shop");
@@ -171,7 +177,7 @@ describe("the everyday tasks of a developer", () => {
     await openApplication("shop");
     await openTab("Settings");
     await click(button("Add host name…"));
-    await dialog().getByLabel("Host name", { exact: true }).fill("www.shop.test");
+    await type("Host name", "www.shop.test");
     await confirm("Add host name");
     for (const host of ["www.shop.test", "shop.test"]) await expectSite(`https://${host}`, { status: 200, version: "1.0" });
   });
