@@ -7,7 +7,7 @@ import type { ApplicationListItem, ApplicationView } from "../types";
 export type ApplicationTab = "settings" | "releases" | "data";
 
 /** Identifies an application. Every ApplicationListItem and ApplicationView is one. */
-export interface ApplicationRef {
+interface ApplicationRef {
   ID: string;
   Namespace: string;
 }
@@ -25,7 +25,7 @@ export const applicationURL = (app: ApplicationRef, tab?: ApplicationTab) =>
 export const useApplication = (app: ApplicationRef | null) =>
   useQuery<ApplicationView>(app && query(`v1/application/${encodeURIComponent(app.ID)}`, { namespace: app.Namespace }));
 
-export interface ApplicationQuery {
+interface ApplicationQuery {
   namespace?: string; // default: all that the token may see
   search?: string; // part of a name, namespace or host name
   perPage?: number;
