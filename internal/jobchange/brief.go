@@ -10,6 +10,9 @@ import (
 // maxBriefValue is the length of the longest value of KindOther that Brief keeps.
 const maxBriefValue = 100
 
+// units has the units of the settings whose values are bare numbers.
+var units = map[string]string{"memory": " MiB", "cpu": " MHz"}
+
 // Brief returns changes without the values of the environment, the paths of variables and the contents of files.
 func Brief(changes []Change) []Change {
 	changes = slices.Clone(changes)
@@ -17,6 +20,9 @@ func Brief(changes []Change) []Change {
 		c := &changes[i]
 		if c.Kind == KindCount {
 			c.Setting = strings.TrimSuffix(c.Setting, "count") + "replicas"
+		}
+		if unit := units[withoutScope(c.Setting)]; unit != "" && c.Kind == KindOther {
+			c.Old, c.New = ifSet(c.Old, c.Old+unit), ifSet(c.New, c.New+unit)
 		}
 		if showsValues(*c) {
 			continue
@@ -36,12 +42,15 @@ func Brief(changes []Change) []Change {
 	return changes
 }
 
-func showsValues(c Change) bool {
-	_, setting, hasPrefix := strings.Cut(c.Setting, ": ")
-	if !hasPrefix {
-		setting = c.Setting
+func withoutScope(setting string) string {
+	if _, name, hasScope := strings.Cut(setting, ": "); hasScope {
+		return name
 	}
+	return setting
+}
 
+func showsValues(c Change) bool {
+	setting := withoutScope(c.Setting)
 	switch values := c.Old + c.New; c.Kind {
 	case KindEnv, KindEnvFile:
 		return false

@@ -15,7 +15,8 @@ func TestBrief(t *testing.T) {
 		{KindSecret, "secret block db", "", "shop/db", Change{Setting: "secret block db", Note: "added"}},
 		{KindOther, "web: file a.env", "", `{{ nomadVar "a" }}`, Change{Setting: "web: file a.env", Note: "added"}},
 		{KindOther, "args", "a\nb", "c", Change{Setting: "args", Note: "changed"}},
-		{KindOther, "memory", "64 MiB", "96 MiB", Change{Setting: "memory", Old: "64 MiB", New: "96 MiB"}},
+		{KindOther, "memory", "64", "96", Change{Setting: "memory", Old: "64 MiB", New: "96 MiB"}},
+		{KindOther, "web: cpu", "", "100", Change{Setting: "web: cpu", New: "100 MHz"}},
 	} {
 		c.want.Kind = c.kind
 		if got := Brief([]Change{{Kind: c.kind, Setting: c.setting, Old: c.old, New: c.updated}})[0]; got != c.want {
