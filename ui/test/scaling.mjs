@@ -135,11 +135,11 @@ describe("scaling", () => {
     }`;
     const group = `count = 0\n${scaling(0, 2, "policy { requests = 50 }")}\n${service}`;
     await submit(cluster.url, source("wiki", { group }));
-    for (const path of ["", "jobs?search=wiki", "services"]) {
+    for (const path of ["?search=wiki", "jobs?search=wiki", "services"]) {
       await open(path);
       await page.getByRole("row", { name: /wiki.* sleeping/ }).locator(".mark.sleeping").waitFor();
     }
-    await audit("overview-sleeping", "");
+    await audit("overview-sleeping", "?search=wiki");
     await open("services/wiki@default");
     await expectText("scaled to zero until a request arrives");
     await open("jobs/wiki@default");
