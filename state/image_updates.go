@@ -87,6 +87,22 @@ func (s *Snapshot) triedImages(old, j *Job) (tried []string) {
 	return tried
 }
 
+// keepTriedImages keeps a private copy of the cluster's own backup from repeating the automatic updates that restoring
+// it undoes. live is the state that it replaces.
+func (s *Snapshot) keepTriedImages(live *Snapshot) {
+	for _, j := range slices.Collect(s.Jobs()) {
+		current := live.Job(j.Namespace, j.ID)
+		if current == nil || len(j.TriedImages) == 0 {
+			continue
+		}
+
+		both := &Job{TriedImages: slices.Concat(current.TriedImages, j.TriedImages)}
+		row := *j
+		row.TriedImages = s.triedImages(both, j)
+		jobRows(s).insert(&row)
+	}
+}
+
 // newerImages checks update.newer_images and update.image_age.
 func (v validation) newerImages(j *Job, g *TaskGroup) {
 	const at = "update.newer_images"

@@ -115,3 +115,29 @@ func TestTriedImagesAreBoundedForEachTag(t *testing.T) {
 		t.Errorf("after a purge: tried %q", tried)
 	}
 }
+
+func TestRestoreKeepsTriedImages(t *testing.T) {
+	image := func(build int) string { return fmt.Sprintf("example.com/app:1@sha256:%064d", build) }
+	h := newTestStore(t)
+	h.must(RaiseLevel{Term: h.snap().LeadTerm(), Level: MaxLevel})
+	deploy := func(build int) {
+		j := testJob("web", 1)
+		g := &j.TaskGroups[0]
+		g.Tasks[0].Config = map[string]any{"image": image(build)}
+		g.Update = UpdateStrategy{MaxParallel: 1, HealthCheck: HealthChecks, NewerImages: NewerImagesAuto,
+			HealthyDeadline: time.Minute, ProgressDeadline: time.Hour}
+		h.must(RegisterJob{Job: j})
+	}
+
+	deploy(1)
+	file := readBackup(t, backedUp(t, h.snap()))
+	deploy(2)
+	restored, err := h.snap().Adopt(file, 9)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if tried := restored.Job("default", "web").TriedImages; !slices.Equal(tried, []string{image(1), image(2)}) {
+		t.Errorf("tried %q, want both builds", tried)
+	}
+}

@@ -45,7 +45,7 @@ type SourceSettings struct {
 	URL    string
 	Branch string
 	Path   string   `json:",omitempty"` // directory in the repository
-	Policy string   `json:",omitempty"` // delegated to each run; emptied when the namespace of its scope is deleted
+	Policy string   `json:",omitempty"` // delegated to each run; emptied by removeStackSources and keepSourceSettings
 	Args   []string `json:",omitempty"` // additional flags of apply
 
 	Insecure     bool   `json:",omitempty"` // allows git:// and http://
@@ -163,8 +163,10 @@ type PutStackSource struct {
 }
 
 func (c PutStackSource) info() commandInfo {
+	object := fmt.Sprintf("stack %s/%s from %.300q, branch %.100q, with policy %.200s", c.Namespace, c.Name,
+		c.Settings.URL, c.Settings.Branch, c.Settings.Policy)
 	return commandInfo{kind: "PutStackSource", level: feature.StackSources, at: c.Time, request: c.RequestID,
-		object: "stack " + c.Namespace + "/" + c.Name}
+		object: object}
 }
 
 func (c PutStackSource) validate() error {
@@ -395,5 +397,20 @@ func (s *Snapshot) pauseStackSources() {
 			row.Paused, row.Failure = SourcePausedByRestore, nil
 			tableOf[StackSource](s).insert(&row)
 		}
+	}
+}
+
+// keepSourceSettings keeps a private copy of the cluster's own backup from bringing back access that was revoked. live
+// is the state that it replaces. A source that was deleted since returns with its keys, but without a policy.
+func (s *Snapshot) keepSourceSettings(live *Snapshot) {
+	for _, old := range slices.Collect(s.StackSources("*")) {
+		row := *old
+		if current := live.StackSource(old.Namespace, old.Name); current != nil {
+			row.Settings, row.InputIndex = current.Settings, current.InputIndex
+			row.Sealed, row.DataKey = current.Sealed, current.DataKey
+		} else {
+			row.Settings.Policy = ""
+		}
+		tableOf[StackSource](s).insert(&row)
 	}
 }

@@ -117,3 +117,27 @@ func TestSourceRetainsWhatItApplied(t *testing.T) {
 		t.Error("the version of an earlier commit is still retained")
 	}
 }
+
+func TestRestoreKeepsTheAccessOfSources(t *testing.T) {
+	h := newSourceStore(t)
+	h.must(h.putSource("default", "removed", SourceSettings{URL: "old", Policy: "management"}))
+	file := readBackup(t, backedUp(t, h.snap()))
+
+	narrowed := h.putSource("default", "shop", SourceSettings{URL: "new", Policy: "ci"})
+	narrowed.Sealed = []byte("new keys")
+	h.must(narrowed)
+	h.must(DeleteStackSource{Namespace: "default", Name: "removed"})
+	restored, err := h.snap().Adopt(file, 9)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	shop := restored.StackSource("default", "shop")
+	isCurrent := shop.Settings.URL == "new" && shop.Settings.Policy == "ci" && string(shop.Sealed) == "new keys"
+	if !isCurrent || shop.InputIndex != h.shopSource().InputIndex || shop.Paused != SourcePausedByRestore {
+		t.Errorf("the changed source is %+v", shop)
+	}
+	if removed := restored.StackSource("default", "removed"); removed.Settings.Policy != "" || removed.Sealed == nil {
+		t.Errorf("the removed source is %+v, want its keys and no policy", removed)
+	}
+}

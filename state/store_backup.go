@@ -73,6 +73,9 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	next.endIsolation()
 	if backup.meta.ClusterID != s.meta.ClusterID {
 		next.adoptNodes(s, backup.meta.ClusterID)
+	} else {
+		next.keepSourceSettings(s)
+		next.keepTriedImages(s)
 	}
 	next.copyTrustTables(s) // a backup must not bring back removed members or revoked permissions
 	// Keep the backup's level, so that raising it again runs the migrations.

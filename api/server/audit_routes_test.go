@@ -46,7 +46,8 @@ func auditedObjects() map[string]string {
 		"stack.delete":       "stack default/shop",
 		"stack.revert":       "stack default/shop to version 0",
 
-		"stack.follow":         "stack default/site",
+		"stack.follow": `stack default/site from "https://git.example/acme/infra.git", branch "main", ` +
+			"with policy developer",
 		"stack.pause":          "stack default/site",
 		"stack.resume":         "stack default/site (resume)",
 		"stack.sync":           "stack default/site",

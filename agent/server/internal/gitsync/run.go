@@ -94,7 +94,8 @@ func (w *worker) open(snap *state.Snapshot, src *state.StackSource) (gitfetch.Re
 	case errors.Is(err, stacksource.ErrLocked):
 		err = fmt.Errorf("%w; unfollow the repository and follow it again", err)
 	case s.Policy == "":
-		err = errors.New("the namespace of the delegated policy was deleted; follow again with --policy")
+		err = errors.New("the namespace of the delegated policy was deleted, or a restore has brought back this " +
+			"source without a policy; follow again with --policy")
 	case acl.Policy(snap, s.Policy) == nil:
 		err = fmt.Errorf("the delegated policy %q does not exist; create it, or follow again with --policy", s.Policy)
 	}
