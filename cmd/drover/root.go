@@ -93,7 +93,8 @@ func acceptAllRegions(a *cli.App, root *cobra.Command) {
 			a.ListInAllRegions(cmd, 0)
 		case "ps":
 			a.ListInAllRegions(cmd, 1)
-		case "acl token delete", "sso revoke", "acl policy apply", "namespace apply", "var put", "image import":
+		case "acl token delete", "acl policy apply", "namespace apply", "var put", "image import",
+			"sso allow", "sso deny", "sso remove", "sso revoke":
 			a.RepeatInAllRegions(cmd)
 		}
 	})

@@ -243,7 +243,7 @@ func applyContextFlags(a *cli.App, cmd *cobra.Command, c *cli.SavedContext) (cha
 		}
 	}
 	if fs.Changed("token") {
-		c.Invitation, c.InvitationID = "", ""
+		c.Invitation, c.InvitationID, c.Issuer = "", "", ""
 	}
 	if fs.Changed("ca-cert") || fs.Changed("ca-path") {
 		ca, err := a.ExplicitCA(false)

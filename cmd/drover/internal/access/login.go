@@ -34,7 +34,8 @@ to that context. The address can be any server, a load balancer, or a
 comma-separated list. "drover invite --user" creates the invitation.
 
 Without --token, the command prints the address of a page for single sign-on, and reads
-the invitation that the page shows. The browser can be on another machine.
+the invitation that the page shows. The browser can be on another machine. Signing in
+again at the same address updates the context of the previous sign-in.
 
 The context also stores the cluster's CA certificate, so you do not need to install
 it, and the addresses of all servers, so commands keep working when a server fails.
@@ -92,7 +93,25 @@ func login(ctx context.Context, a *cli.App, addresses, token, name string) (err 
 	if err != nil {
 		return err
 	}
+
+	a.Context.Issuer = aclToken.Issuer
+	if name == "" && aclToken.Issuer != "" {
+		a.Context.Name = cmp.Or(previousSignIn(a), a.Context.Name)
+	}
 	return saveLogin(a, aclToken)
+}
+
+// previousSignIn returns the name of the only context with the address and the issuer of a.Context, or "". A CA would
+// not identify the cluster, because a rehearsal has that of its original.
+func previousSignIn(a *cli.App) string {
+	saved, _ := a.Contexts() // without them, the login gets the default name
+	saved = slices.DeleteFunc(saved, func(c cli.SavedContext) bool {
+		return c.Address != a.Context.Address || c.Issuer != a.Context.Issuer
+	})
+	if len(saved) != 1 {
+		return ""
+	}
+	return saved[0].Name
 }
 
 // promptForInvitation sends the user to the web UI. It contacts no server, because only the invitation can verify one.

@@ -72,8 +72,17 @@ meet another rule.`,
 		}
 		_, err := fmt.Fprintf(a.Out, "Removed %s of %s, and revoked the tokens that the rule granted.\n",
 			removed, issuer)
+		warnOfOneRegion(a)
 		return err
 	})
+}
+
+// warnOfOneRegion warns a user who has several regions, and has selected none, that the others keep their rules.
+func warnOfOneRegion(a *cli.App) {
+	if names, err := a.RegionNames(); err == nil && len(names) > 1 && a.ExplicitRegion() == "" {
+		fmt.Fprintf(a.Err, "Warning: only region %s was changed. Repeat the command with --region for each of the "+
+			"others.\n", cli.OneLine(a.Context.Region))
+	}
 }
 
 // withRule completes a command whose argument is an issuer, and whose flags describe a rule.
@@ -204,6 +213,7 @@ func newSSORemove(a *cli.App) *cobra.Command {
 		Example:           "  drover sso remove company",
 		Args:              cli.RangeArgs(1, 1),
 		RunE:              a.RunDelete("issuer", (*api.Client).DeleteSSOIssuer, "list them with `drover sso list`"),
+		PostRun:           func(*cobra.Command, []string) { warnOfOneRegion(a) },
 		ValidArgsFunction: completeIssuer(a),
 	}
 }

@@ -104,8 +104,7 @@ func proxiedRegions(a *cli.App) ([]uiproxy.Region, error) {
 		return nil, err
 	}
 	if len(names) == 0 {
-		return nil, errors.New("the current context is not in a group of regions\n" +
-			"  Run `drover region pair` or `drover login`, or omit --region")
+		return nil, errors.New("the current context is not in a group of regions\n  " + a.MissingRegionHint())
 	}
 
 	regions := make([]uiproxy.Region, len(names))

@@ -64,7 +64,7 @@ func EachRegion[T any](
 		for _, peer := range r.peers {
 			if !slices.Contains(names, peer) {
 				names = append(names, peer)
-				text := "you have no credentials for this peer of region " + r.Region + "\n  " + a.missingRegionHint()
+				text := "you have no credentials for this peer of region " + r.Region + "\n  " + a.MissingRegionHint()
 				results = append(results, &RegionResult[T]{Region: peer, Err: errors.New(text), message: text})
 			}
 		}

@@ -35,6 +35,8 @@ type SavedContext struct {
 	Invitation string `json:"invitation,omitempty"`
 	// InvitationID identifies the login to several regions that created the context, so that it can be repeated.
 	InvitationID string `json:"invitation_id,omitempty"`
+	// Issuer is set if Token comes from single sign-on. Signing in again replaces it.
+	Issuer string `json:"issuer,omitempty"`
 	// Renewal is used in a group.
 	Renewal renewal `json:"renewal,omitzero"`
 

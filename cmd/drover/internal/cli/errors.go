@@ -61,8 +61,8 @@ func errorHint(a *App, e *api.Error, err error) string {
 		return strings.TrimSpace(e.Next + fmt.Sprintf(" (searched namespace %q; use --namespace '*' for all)",
 			a.CurrentNamespace()))
 	}
-	if renamed := a.renamedHint(e); renamed != "" {
-		return renamed
+	if hint := a.wrongRegionHint(e); hint != "" {
+		return hint
 	}
 	next, _, _ := strings.Cut(e.Next, " or GET /v1/") // drop the API path; the command is enough
 	return next

@@ -125,7 +125,7 @@ func (a *App) RegionContext(name string) (SavedContext, error) {
 	case 0:
 		known := Names(members, func(c SavedContext) string { return c.Region })
 		return SavedContext{}, fmt.Errorf("you have no credentials for region %q, only for %s\n  %s",
-			name, humanize.Join(known), a.missingRegionHint())
+			name, humanize.Join(known), a.MissingRegionHint())
 	case 1:
 		found[0].Namespace = a.Context.Namespace
 		return found[0], nil
@@ -134,8 +134,8 @@ func (a *App) RegionContext(name string) (SavedContext, error) {
 		"drover context set %[2]s --group ''", found[0].Name, found[1].Name, name)
 }
 
-// missingRegionHint tells the user how to get credentials for more regions.
-func (a *App) missingRegionHint() string {
+// MissingRegionHint tells the user how to get credentials for more regions.
+func (a *App) MissingRegionHint() string {
 	switch {
 	case a.explicitAddress() != "":
 		return "An address selects a single region: use contexts or DROVER_CREDENTIALS instead"
@@ -244,9 +244,11 @@ func (a *App) oneRegionError(what string) error {
 	return errors.New(text)
 }
 
-// renamedHint returns a hint if the agent rejected a request because it is no longer in the region of its context.
-func (a *App) renamedHint(e *api.Error) string {
-	if e.Code != api.CodeInvalid || !a.grouped() || a.Conn == nil {
+// wrongRegionHint returns a hint if the agent of a context rejected a request because it is in another region.
+func (a *App) wrongRegionHint(e *api.Error) string {
+	lacksGroup := !a.grouped() && a.UsesSavedContext() && a.ExplicitRegion() != "" && !a.AllRegions()
+	namesRegion := a.grouped() || lacksGroup
+	if e.Code != api.CodeInvalid || a.Conn == nil || !namesRegion {
 		return ""
 	}
 
@@ -259,10 +261,10 @@ func (a *App) renamedHint(e *api.Error) string {
 
 	ui, err := c.UIConfig(ctx)
 	switch {
-	case err != nil || ui.Name == a.Context.Region:
+	case err != nil || ui.Name == a.expectedRegion():
 		return ""
-	case a.credentials != nil:
-		return a.missingRegionHint()
+	case a.credentials != nil || lacksGroup:
+		return a.MissingRegionHint()
 	}
 	return fmt.Sprintf("if the region was renamed, update its context: drover context set %s --region=%s",
 		a.Context.Name, humanize.ShellQuote(ui.Name))
