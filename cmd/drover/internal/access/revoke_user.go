@@ -52,7 +52,8 @@ func revokeUser(
 
 	shown := cli.OneLine(name)
 	fmt.Fprintf(a.Out, "%s has no tokens or invitations left. Their shells and streams close within a second.\n"+
-		"Their jobs keep running, and any other tokens and invitations that they created stay valid.\n"+
+		"Their jobs keep running, and the stacks that they set up keep following Git.\n"+
+		"Other tokens and invitations that they created without single sign-on stay valid.\n"+
 		"To review those: drover audit --actor %s\n", shown, humanize.ShellQuote(shown))
 	for _, other := range revoked.Similar {
 		fmt.Fprintf(a.Err, "Warning: %s still has access, and may be the same person. To remove them too: drover acl "+
