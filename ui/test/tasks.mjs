@@ -103,7 +103,8 @@ describe("the everyday tasks of a developer", () => {
   });
 
   task("find why an application is down", async () => {
-    await see("down", row("Applications", "payments"));
+    // Which of the two it is depends on how often the replica has crashed.
+    await see(/^(down|deployment failed)$/, row("Applications", "payments"));
     await openApplication("payments");
     await page.getByRole("heading", { name: "payments", level: 1 }).waitFor();
     await see("version 2 requires DATABASE_URL", page.getByRole("region", { name: /^(Problem|Last failure)/ }));
