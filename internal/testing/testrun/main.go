@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 )
 
 const (
@@ -67,9 +68,16 @@ func runTier(name string, patterns []string) error {
 
 // displayed calls run with a runner whose results gotestsum displays and saves.
 func displayed(name string, run func(*runner) error) error {
-	display := exec.Command("go", "tool", "-modfile=dist/tools.mod", "gotestsum", "--format-hide-empty-pkg",
-		"--format-icons=text", "--hide-summary=skipped", "--jsonfile=bin/test-"+name+".json",
-		"--raw-command", "--", "cat")
+	// Build it before the tests start, because go test fails a package whose output is not read in time.
+	build := exec.Command("go", "tool", "-modfile=dist/tools.mod", "-n", "gotestsum")
+	build.Stderr = os.Stderr
+	path, err := build.Output()
+	if err != nil {
+		return fmt.Errorf("build gotestsum: %w", err)
+	}
+
+	display := exec.Command(strings.TrimSpace(string(path)), "--format-hide-empty-pkg", "--format-icons=text",
+		"--hide-summary=skipped", "--jsonfile=bin/test-"+name+".json", "--raw-command", "--", "cat")
 	display.Stdout, display.Stderr = os.Stdout, os.Stderr
 	events, err := display.StdinPipe()
 	if err != nil {
