@@ -191,7 +191,7 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 		gp.Held, gp.Waits = g.batchLimit.queued, append(gp.Waits, g.queueReason())
 	}
 	if gp.Replace > 0 || g.rollout.Canarying() {
-		gp.Rollout = g.describeStrategy()
+		gp.Rollout, gp.Downtime = g.describeStrategy(), g.hasDowntime(&gp)
 	}
 	gp.Resizing = g.describeResizing(out.diff)
 	gp.Stop += g.waits.count(stopsLater)
@@ -199,6 +199,31 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 		view.Later = append(view.Later, p.stopped(r.replaced(), r.description.text))
 	}
 	return gp
+}
+
+// hasDowntime reports whether the replacements of a plan stop all of the group's allocations before one is ready.
+func (g *groupOutcome) hasDowntime(gp *state.GroupPlan) bool {
+	u, count := &g.spec.group.Update, len(g.slots)
+	if state.RunsToEnd(g.spec.job.Type) || gp.Replace == 0 || gp.Ignore+gp.InPlace > 0 {
+		return false
+	}
+
+	stopsNow := len(g.waits[waitForStopFirst])
+	for _, r := range g.placed {
+		if r.stop != nil {
+			stopsNow++
+		}
+	}
+
+	surge, _ := g.spec.asUpdated.Surge()
+	startsFirst := g.system == nil && surge > 0 && !g.passesImageVolumes()
+	switch {
+	case u.Recreate, u.MaxParallel == 0, stopsNow >= gp.Replace: // even a surge stops first if there is no room
+		return true
+	case g.rollout.Canarying(), startsFirst:
+		return false
+	}
+	return u.MaxParallel >= count
 }
 
 // deferredSteps sorts out the requests that wait for their turn. It returns the allocations that they replace, and how

@@ -181,6 +181,11 @@ func TestApplicationOrigins(t *testing.T) {
 			if app := h.application("web"); app.Origin != want || app.Commit != "ccccccc" {
 				t.Errorf("%q: got %s at commit %q, want %s", header, app.Origin, app.Commit, want)
 			}
+
+			h.must(state.RegisterJob{Job: servedJob("web", "a.test")})
+			if app := h.application("web"); app.Commit != "" {
+				t.Errorf("an image that was not built has the commit %q", app.Commit)
+			}
 		}
 	})
 }
@@ -251,5 +256,51 @@ func TestApplicationNamesItsProcessesAndVolumes(t *testing.T) {
 		if got := fmt.Sprint(names, app.Volumes); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
+	})
+}
+
+func TestApplicationNamesOnlyTheCommitThatRuns(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		h.follow()
+		apply := func(commit string, j *state.Job) {
+			cmd := applyAll(h.current(), []*state.Job{j}, nil, 0)
+			cmd.Namespace, cmd.Stack = "default", "site"
+			if k := h.current().Stack("default", "site"); k != nil {
+				cmd.StackModifyIndex = k.ModifyIndex
+			}
+			if commit != "" {
+				cmd.Source = &state.SourceApply{Term: testTerm, Run: state.SourceRun{ID: commit, Commit: commit},
+					SettingsIndex: h.current().StackSource("default", "site").SettingsIndex}
+			}
+			h.must(state.By{Actor: "alice", Command: cmd})
+		}
+		expect := func(step, want string) {
+			t.Helper()
+			app := h.application("site")
+			if got := fmt.Sprintf("v%d %q by %s", *app.Release, app.Commit, app.DeployedBy); got != want {
+				t.Errorf("after %s: got %s, want %s", step, got, want)
+			}
+		}
+
+		apply("a", servedJob("web", "a.test"))
+		apply("b", servedJob("web", "b.test"))
+		scaled := servedJob("web", "b.test")
+		scaled.TaskGroups[0].Count = 3
+		h.must(state.By{Actor: "bob", Command: state.RegisterJob{Job: scaled}})
+		expect("scaling", `v1 "b" by alice`)
+		h.must(state.StopJob{Namespace: "default", JobID: "web"})
+		expect("a stop", `v1 "b" by alice`)
+
+		h.must(state.By{Actor: "bob", Command: state.RegisterJob{Job: servedJob("web", "a.test")}})
+		expect("a start of the older version", `v0 "a" by alice`)
+		h.must(state.By{Actor: "bob", Command: state.RevertStack{Namespace: "default", Name: "site", Version: 0}})
+		apply("", servedJob("web", "c.test"))
+		if app := h.application("site"); app.Commit != "" || app.NewerRelease != nil {
+			t.Errorf("after a rollback and a change of a setting: got %+v", app)
+		}
+
+		h.must(state.By{Actor: "bob", Command: state.RegisterJob{Job: servedJob("web", "d.test")}})
+		newest := h.current().Stack("default", "site").Versions[0].Version
+		expect("a change of the job", fmt.Sprintf(`v%d "" by bob`, newest))
 	})
 }

@@ -102,8 +102,11 @@ func (c *call) addRollbackSteps(out *appview.RollbackPlan, h *releaseHistory, af
 	if err != nil {
 		out.Warnings = append(out.Warnings, "it is unknown whether the version fits on the nodes: "+err.Error())
 	}
-	for _, view := range views {
+	for i, view := range views {
 		for _, g := range view.Groups {
+			if g.Downtime {
+				out.Unavailable = append(out.Unavailable, appview.ReleaseProcess{Job: jobs[i].ID, Group: g.TaskGroup})
+			}
 			if g.Rollout != "" {
 				out.Steps = append(out.Steps, g.TaskGroup+": "+g.Rollout)
 			} else if g.Replace > 0 {

@@ -1,24 +1,25 @@
 package stacksource
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/state"
 )
 
-// RunningCommit returns the commit that a stack's jobs come from. After a revert or an automatic rollback, that is not
-// the one that the source has applied last.
-func RunningCommit(snap *state.Snapshot, src *state.StackSource) string {
+// RunningCommit returns the commit that specifies a stack's jobs, which are sorted by ID, or "" if none is known.
+// After a revert or a failed deployment, that is not the one that the source has applied last.
+func RunningCommit(snap *state.Snapshot, src *state.StackSource, jobs []*state.Job) string {
 	k := snap.Stack(src.Namespace, src.Name)
 	if k == nil || src.Applied == nil {
 		return ""
 	}
 
-	applied := append([]state.StackVersion{*src.Applied}, k.Versions...)
-	return cmp.Or(MatchingCommit(snap, k.Namespace, CurrentJobs(snap, k), applied),
-		MatchingCommit(snap, k.Namespace, k.Versions[0].Jobs, applied), src.Applied.Commit)
+	var members []state.StackJob
+	for _, j := range jobs {
+		members = append(members, state.StackJob{ID: j.ID, Version: j.Version})
+	}
+	return MatchingCommit(snap, k.Namespace, members, append([]state.StackVersion{*src.Applied}, k.Versions...))
 }
 
 // CurrentJobs returns the jobs that a new version of the stack would record.

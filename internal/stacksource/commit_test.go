@@ -1,6 +1,7 @@
 package stacksource
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/drover-io/drover/internal/testing/statetest"
@@ -16,7 +17,8 @@ func TestRunningCommit(t *testing.T) {
 		if err, failed := result.(error); failed {
 			t.Fatalf("%s: %v", what, err)
 		}
-		if got := RunningCommit(snap, snap.StackSource("default", "shop")); got != want {
+		jobs := slices.Collect(snap.JobsOfStack("default", "shop"))
+		if got := RunningCommit(snap, snap.StackSource("default", "shop"), jobs); got != want {
 			t.Errorf("after %s: got commit %q, want %q", what, got, want)
 		}
 	}
@@ -38,5 +40,5 @@ func TestRunningCommit(t *testing.T) {
 	step("the revert of a job", state.RegisterJob{Job: job("web", "app:1", 1)}, "a")
 	step("another commit", apply("d", "app:3"), "d")
 	step("the revert of the stack", state.RevertStack{Namespace: "default", Name: "shop", Version: 0}, "a")
-	step("a manual change", state.RegisterJob{Job: job("web", "app:1", 2)}, "a")
+	step("a manual change", state.RegisterJob{Job: job("web", "app:9", 1)}, "")
 }

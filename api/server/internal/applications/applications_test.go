@@ -45,18 +45,28 @@ func (c cluster) run(j *state.Job) {
 	c.check(nil, c.Run(c.Nodes[0], j))
 }
 
+func (c cluster) get(path string, out any) {
+	c.t.Helper()
+	req, err := c.api.RawRequest(c.t.Context(), http.MethodGet, path, nil, nil)
+	c.check(nil, err)
+	res, err := c.api.RawDo(req)
+	c.check(nil, err)
+	defer func() { _ = res.Body.Close() }()
+
+	c.check(nil, json.NewDecoder(res.Body).Decode(out))
+}
+
+func (c cluster) read(id string) (app appview.ApplicationView) {
+	c.t.Helper()
+	c.get("/v1/application/"+url.PathEscape(id), &app)
+	return app
+}
+
 // expect waits until an application has a description.
 func (c cluster) expect(id, want string) (app appview.ApplicationView) {
 	c.t.Helper()
 	c.Eventually(5*time.Minute, func() error {
-		req, err := c.api.RawRequest(c.t.Context(), http.MethodGet, "/v1/application/"+url.PathEscape(id), nil, nil)
-		c.check(nil, err)
-		res, err := c.api.RawDo(req)
-		c.check(nil, err)
-		defer func() { _ = res.Body.Close() }()
-
-		app = appview.ApplicationView{}
-		c.check(nil, json.NewDecoder(res.Body).Decode(&app))
+		app = c.read(id)
 		if got := describe(app); got != want {
 			return fmt.Errorf("application %s is\n%s, want\n%s", id, got, want)
 		}

@@ -17,6 +17,8 @@ type Application struct {
 	stack  *state.Stack       // nil for a job, and for a source that has not created its stack
 	source *state.StackSource // nil unless it follows Git
 	jobs   []*state.Job       // sorted by ID
+
+	running []*state.Job // the versions that run, without the jobs of scheduled groups; Reader.Summarize sets it
 }
 
 // Key identifies an application in a list.

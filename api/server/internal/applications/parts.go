@@ -58,7 +58,8 @@ func (r *Reader) addGroups(v *appview.ApplicationView, j *state.Job, uses map[st
 		if g.Schedule == nil && uses[name] > 1 {
 			name = j.ID + "/" + g.Name
 		}
-		addMounts(v, name, j, g)
+		running := r.runningGroup(j, g)
+		addMounts(v, name, j, running)
 
 		if g.Schedule != nil {
 			c := r.scheduledGroup(j, g)
@@ -67,7 +68,7 @@ func (r *Reader) addGroups(v *appview.ApplicationView, j *state.Job, uses map[st
 			continue
 		}
 
-		p := process(name, j, g, counts[g.Name])
+		p := process(name, j, running, counts[g.Name])
 		p.State, p.NewerImage = r.groupStanding(j, g, standing), newerIn(g, newer)
 		v.Processes = append(v.Processes, p)
 	}

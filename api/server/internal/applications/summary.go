@@ -30,7 +30,7 @@ func (r *Reader) Summarize(a *Application) {
 	a.State = r.sourceState(a)
 	newer := map[string]bool{}
 	for _, j := range a.jobs {
-		if s := r.Standing(j); a.State == "" || s.Rank() < a.State.Rank() {
+		if s := r.Standing(j); a.State == "" || urgency(s) < urgency(a.State) {
 			a.State, a.StateJob = s, j.ID
 		}
 		for _, n := range imageupdate.Newer(r.Snap, j) {
@@ -38,16 +38,15 @@ func (r *Reader) Summarize(a *Application) {
 		}
 	}
 	a.State, a.NewerImages = cmp.Or(a.State, state.StandingStopped), len(newer)
+	r.addRelease(a)
+}
 
-	last := a.lastDeployed()
-	if last != nil {
-		a.DeployTime = r.Snap.Date(last.SubmitTime)
+// urgency is like Standing.Rank, but a job that has finished says less about its application than a stopped one.
+func urgency(s state.Standing) int {
+	if s == state.StandingComplete {
+		return state.StandingStopped.Rank() + 1
 	}
-	if a.stack != nil && len(a.stack.Versions) > 0 {
-		a.Release = new(a.stack.Versions[0].Version)
-	} else if last != nil {
-		a.Release = new(last.Version)
-	}
+	return s.Rank()
 }
 
 // sourceState returns the state that the Git source gives an application, or "" if the jobs decide.
@@ -67,16 +66,6 @@ func (r *Reader) sourceState(a *Application) state.Standing {
 	return ""
 }
 
-// lastDeployed returns the job that a user has submitted last, or nil.
-func (a *Application) lastDeployed() (last *state.Job) {
-	for _, j := range a.jobs {
-		if j.ScheduleOf == "" && (last == nil || j.SubmitTime > last.SubmitTime) {
-			last = j
-		}
-	}
-	return last
-}
-
 // Item returns the entry of a summarized application in a list, without its routes and the status of its source.
 func (r *Reader) Item(a *Application, mayReadJobs bool) appview.ApplicationListItem {
 	item := appview.ApplicationListItem{ApplicationSummary: a.ApplicationSummary}
@@ -87,6 +76,9 @@ func (r *Reader) Item(a *Application, mayReadJobs bool) appview.ApplicationListI
 		}
 
 		c := jobcondition.Of(r.Snap, j)
+		if r.isDownAfterFailure(j) {
+			c.Code, c.Severity = state.JobIsDown, state.JobSeverityError
+		}
 		if j.ID == a.StateJob {
 			item.Condition = &c
 		}
@@ -135,19 +127,36 @@ func (r *Reader) origin(a *Application) appview.ApplicationOrigin {
 	return appview.FromJobFile
 }
 
-// commit returns the commit of the source that the jobs come from, or else those from which the images were built.
+// commit returns the commit of the source that specifies the running jobs, or else those from which their images were
+// built. It returns "" if that is unknown.
 func (r *Reader) commit(a *Application) string {
 	if a.source != nil {
-		return stacksource.Short(stacksource.RunningCommit(r.Snap, a.source))
+		return stacksource.Short(stacksource.RunningCommit(r.Snap, a.source, a.running))
 	}
 
 	var commits []string
-	for _, j := range a.jobs {
-		for _, build := range buildinfo.All(r.file(j)) {
-			if commit := build.Revision(); commit != "" && !slices.Contains(commits, commit) {
-				commits = append(commits, commit)
+	for _, j := range a.running {
+		for _, g := range j.TaskGroups {
+			for i := range g.Tasks {
+				if commit := r.builtFrom(j, &g.Tasks[i]); commit != "" && !slices.Contains(commits, commit) {
+					commits = append(commits, commit)
+				}
 			}
 		}
 	}
 	return strings.Join(commits, ", ")
+}
+
+// builtFrom returns the commit that a version's file, or an earlier one, records for the digest of a task's image.
+func (r *Reader) builtFrom(j *state.Job, t *state.Task) string {
+	image, _ := t.TaskImage()
+	for _, v := range r.Snap.JobVersions(j.Namespace, j.ID) {
+		if v.Version > j.Version {
+			continue
+		}
+		if build, found := buildinfo.Find(r.Snap.Submission(j.Namespace, j.ID, v.Version), image); found {
+			return build.Revision()
+		}
+	}
+	return ""
 }
