@@ -4,17 +4,23 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/state"
 )
 
 // maxSettingTasks limits the tasks of one change, each of which may get another env file.
 const maxSettingTasks = 100
+
+// envReference matches a reference that is expanded when a task starts.
+var envReference = regexp.MustCompile(`\$\{[^{}]+}`)
 
 // changeSetting registers a version of a job that differs in one host name or environment variable.
 func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse, error) {
@@ -29,6 +35,9 @@ func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse
 	}
 	err = errs.First(c.checkControl(snap, old), checkSetting(old, req), c.checkRedeployable(snap, old))
 	if err != nil {
+		return nil, err
+	}
+	if err := errs.First(c.checkHostIsFree(snap, old, req.AddHost), c.keepSecret(snap, old, req)); err != nil {
 		return nil, err
 	}
 	if req.EnvFiles, err = c.storeChangedEnvFiles(snap, old, req); err != nil {
@@ -74,6 +83,75 @@ func checkSetting(job *state.Job, req *deploy.SettingChange) error {
 	case !job.Stop && !imageupdate.Updatable(job):
 		return api.NewError(api.CodeConflict, "change it where it is defined",
 			"job %q runs to completion or belongs to another job, so its settings cannot be changed", job.ID)
+	}
+	return nil
+}
+
+// checkHostIsFree refuses a host name that another application of the namespace routes. Registering a job compares only
+// ingress blocks, so the priorities of the routes would decide which application gets the requests.
+func (c *call) checkHostIsFree(snap *state.Snapshot, job *state.Job, text string) error {
+	host, _ := rule.ParseHost(text)
+	if host == "" { // none is added, or the job's editor refuses it
+		return nil
+	}
+
+	isOther := func(key state.JobKey) bool {
+		inStack := job.Stack != "" && snap.Job(key.Namespace, key.ID).Stack == job.Stack
+		return key.ID != job.ID && !inStack
+	}
+	hasHost := func(r state.IngressRoute) bool {
+		parsed, err := r.Route.ParseRule()
+		return err == nil && slices.Contains(parsed.Hosts(), host)
+	}
+
+	var owners []string
+	for key, routes := range c.jobRoutes(snap, isOther) {
+		if slices.ContainsFunc(routes, hasHost) {
+			owners = append(owners, key.ID)
+		}
+	}
+	if len(owners) == 0 {
+		return nil
+	}
+	return api.NewError(api.CodeConflict, "remove it there first or, to share it, add a route in this job's file",
+		"%s is already a host name of job %q", host, slices.Min(owners))
+}
+
+// keepSecret makes a new value a secret if the one that it replaces is or contains one, unless the new one refers to
+// the secrets too.
+func (c *call) keepSecret(snap *state.Snapshot, job *state.Job, req *deploy.SettingChange) error {
+	if req.SetEnv == "" || req.Secret {
+		return nil
+	}
+	files, err := c.envFilesOf(snap, job)
+	if err != nil {
+		return err
+	}
+
+	const secretStart = "${" + state.SecretPrefix
+	kept := strings.Count(req.Value, secretStart)
+	for _, f := range files {
+		_, isItem := f.items[req.SetEnv]
+		if isItem && f.passesAll && kept == 0 && slices.Contains(req.Tasks, f.taskName()) {
+			req.Secret = true
+		}
+	}
+
+	for _, g := range job.TaskGroups {
+		for _, t := range g.Tasks {
+			old := t.Env[req.SetEnv]
+			if !slices.Contains(req.Tasks, g.Name+"/"+t.Name) || strings.Count(old, secretStart) <= kept {
+				continue
+			}
+
+			isKept := func(reference string) bool { return strings.Contains(req.Value, reference) }
+			if kept > 0 || slices.ContainsFunc(envReference.FindAllString(old, -1), isKept) {
+				return api.NewError(api.CodeInvalid, "replace every ${...} in it, or keep all that refer to secrets",
+					"%.100s contains a secret, so it is stored as a secret, in which references are not expanded",
+					req.SetEnv)
+			}
+			req.Secret = true
+		}
 	}
 	return nil
 }

@@ -107,6 +107,11 @@ func TestSettingsOfStacks(t *testing.T) {
 
 		h.changeSetting("shop", settingChange{Group: "web", AddHost: "b.test", Like: "a.test"}, isChanged, "ingress")
 		h.changeSetting("shop", settingChange{Group: "api", AddHost: "c.test", Like: "api.test"}, isChanged, "tags")
+		h.pipe("", "deploy "+kubeImage+" --name blog --port 80 --host blog.test --detach", 0, "")
+		const taken = "already a host name of job"
+		h.changeSetting("shop", settingChange{Group: "api", AddHost: "Blog.test", Like: "api.test"}, taken, "")
+		h.changeSetting("blog", settingChange{Group: "blog", AddHost: "api.test", Like: "blog.test"}, taken, "")
+
 		secret := settingChange{Tasks: []string{"web/web"}, SetEnv: "NEW", Value: "sesame", Secret: true}
 		h.changeSetting("shop", secret, isChanged, "template NEW")
 		h.wantEnvFile("shop", "web", "map[KEY:first NEW:sesame]")
@@ -139,6 +144,37 @@ func TestSettingsOfStacks(t *testing.T) {
 		h.pipe("", apply, 0, "")
 		if diff := state.DiffJobs(applied, h.storedJob("site")); len(diff) > 0 {
 			t.Errorf("the apply has kept %+v", diff)
+		}
+	})
+}
+
+func TestReplacedSecretStaysSecret(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready().asDeveloper()
+		h.file(".env", "DB_PASSWORD=first\nAPI_TOKEN=second")
+		h.file("web.env", "KEY=third")
+		h.file("compose.yml", "name: shop\nservices:\n  web: {image: "+kubeImage+", env_file: web.env, environment: "+
+			"{DB_PASSWORD: '${DB_PASSWORD}', API_TOKEN: '${API_TOKEN}', URL: 'pg://u:${DB_PASSWORD}@db/${API_TOKEN}'}}")
+		h.pipe("", "apply -f $TMP/compose.yml", 0, "")
+		set := func(name, value, want, changed string) {
+			t.Helper()
+			change := settingChange{Tasks: []string{"web/web"}, SetEnv: name, Value: value}
+			h.changeSetting("shop", change, want, changed)
+		}
+		url := func() string { return h.storedJob("shop").TaskGroups[0].Tasks[0].Env["URL"] }
+
+		moved := strings.Replace(url(), "@db", "@db2", 1)
+		set("URL", moved, isChanged, "URL")
+		if url() != moved || !strings.Contains(moved, "${secret.") {
+			t.Errorf("got %q, want the references in %q", url(), moved)
+		}
+
+		set("URL", "pg://u:sesame"+moved[strings.Index(moved, "@"):], "not expanded", "")
+		set("URL", "pg://u:sesame@db/x", isChanged, "template URL")
+		set("KEY", "sesame", isChanged, "template")
+		h.wantEnvFile("shop", "web", "map[KEY:sesame URL:pg://u:sesame@db/x]")
+		if job := h.must("job", "inspect", "shop"); strings.Contains(job, "sesame") {
+			t.Errorf("the job has a secret:\n%s", job)
 		}
 	})
 }

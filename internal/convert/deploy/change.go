@@ -15,7 +15,7 @@ type SettingChange struct {
 	SetEnv    string   `json:",omitempty"`
 	RemoveEnv string   `json:",omitempty"`
 	Value     string   `json:",omitempty"` // of SetEnv
-	Secret    bool     `json:",omitempty"` // Value is stored in the tasks' env files
+	Secret    bool     `json:",omitempty"` // Value is stored in the tasks' env files; implied if it replaces a secret
 
 	// EnvFiles has the new path of each task's env file, or "" to remove the file. The server sets it.
 	EnvFiles map[string]string `json:",omitempty"`

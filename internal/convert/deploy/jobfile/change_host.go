@@ -79,7 +79,11 @@ func (e *editor) changeHost(c *deploy.SettingChange) error {
 	case slices.ContainsFunc(hostsOf(e.group), hostChange{existing: h.added}.isExisting):
 		return fmt.Errorf("%s is already a host name of %s", h.added, c.Group)
 	case c.Like == "":
-		return e.addFirstHost(h.added, c.Port)
+		if err := e.addFirstHost(h.added, c.Port); err != nil {
+			return err
+		}
+		e.moveCheckHosts(e.isRecordedHost)
+		return nil
 	}
 
 	existing := cmp.Or(c.RemoveHost, c.Like)
@@ -97,20 +101,33 @@ func (e *editor) changeHost(c *deploy.SettingChange) error {
 			return err
 		}
 	}
+	if h.added == "" {
+		e.moveCheckHosts(func(host string) bool {
+			return h.isExisting(host) || host == CheckHost([]string{h.existing})
+		})
+	}
 	return nil
 }
 
 // hostsOf returns the host names in a group's ingress blocks and router rules.
 func hostsOf(g *state.TaskGroup) (all []string) {
 	for _, s := range g.AllServices() {
+		all = append(all, servedHosts(&s)...)
 		if s.Ingress != nil {
-			all = slices.Concat(all, s.Ingress.Hosts, s.Ingress.RedirectFrom)
-			continue
+			all = append(all, s.Ingress.RedirectFrom...)
 		}
-		for _, tag := range s.Tags {
-			if m := ruleTag.FindStringSubmatch(tag); m != nil {
-				all = append(all, hostsIn(m[2])...)
-			}
+	}
+	return all
+}
+
+// servedHosts returns the host names whose requests reach a service.
+func servedHosts(s *state.Service) (all []string) {
+	if s.Ingress != nil {
+		return s.Ingress.Hosts
+	}
+	for _, tag := range s.Tags {
+		if m := ruleTag.FindStringSubmatch(tag); m != nil {
+			all = append(all, hostsIn(m[2])...)
 		}
 	}
 	return all

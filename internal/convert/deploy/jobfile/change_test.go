@@ -15,7 +15,9 @@ import (
 type change = deploy.SettingChange
 
 func tryChange(old *version, c change) (*version, error) {
-	c.Group = "web"
+	if c.Group == "" {
+		c.Group = "web"
+	}
 	req := deploy.JobGenerateRequest{Job: old.Job, Submission: old.Submission, Change: &c, Level: state.MaxLevel}
 	return Generate(req, jobspecs.SubmissionParser(nil))
 }

@@ -2,6 +2,8 @@ package jobfile
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -71,5 +73,59 @@ func (e *editor) editCheckHost(service block, s *state.Service) {
 	header.unset("Host")
 	if len(header.Body().Attributes()) == 0 {
 		check.remove(header)
+	}
+}
+
+// isRecordedHost reports whether `drover deploy` has chosen a check's Host header in e.group.
+func (e *editor) isRecordedHost(host string) bool {
+	return slices.ContainsFunc(e.group.Tasks, func(t state.Task) bool {
+		return strings.HasSuffix(t.Meta[checkedMeta], " "+host)
+	})
+}
+
+// moveCheckHosts replaces the outdated Host headers of e.group's checks with a host name of their service. Without one,
+// the header stays, because the application may reject the default.
+func (e *editor) moveCheckHosts(isOutdated func(host string) bool) {
+	for _, s := range e.services() {
+		next := CheckHost(servedHosts(s.Service))
+		for i, check := range s.Checks {
+			for name, values := range check.Header {
+				isHost := strings.EqualFold(name, "Host") && len(values) == 1
+				if !isHost || next == "" || values[0] == next || !isOutdated(values[0]) {
+					continue
+				}
+
+				check.Header[name] = []string{next}
+				writeCheckHeader(s, i, name)
+				e.moveRecordedHost(values[0], next)
+			}
+		}
+	}
+}
+
+// writeCheckHeader writes a header of a service's check i to the file.
+func writeCheckHeader(s writtenService, i int, name string) {
+	checks, header := s.block().all("check"), s.Checks[i].Header
+	switch {
+	case len(checks) != len(s.Checks):
+		s.block().fail("check")
+	case checks[i].has("header"): // a user has written it as a map
+		var items strings.Builder
+		for _, key := range slices.Sorted(maps.Keys(header)) {
+			fmt.Fprintf(&items, "%s = %s\n", quote(key), quoteList(header[key]))
+		}
+		checks[i].set("header", "{\n"+items.String()+"}")
+	default:
+		checks[i].existing("header").set(name, quoteList(header[name]))
+	}
+}
+
+// moveRecordedHost updates checkedMeta, so that the old allocations serve until new ones pass the changed check.
+func (e *editor) moveRecordedHost(old, next string) {
+	for _, t := range e.group.Tasks {
+		if checked, found := strings.CutSuffix(t.Meta[checkedMeta], " "+old); found {
+			t.Meta[checkedMeta] = checked + " " + next
+			e.groupBlock.existing("task", t.Name).existing("meta").set(checkedMeta, quote(t.Meta[checkedMeta]))
+		}
 	}
 }

@@ -80,3 +80,55 @@ func TestCertificateWarningNamesTheAddedHost(t *testing.T) {
 		t.Errorf("the warnings are %q", v.Warnings)
 	}
 }
+
+func TestCheckFollowsChangedSettings(t *testing.T) {
+	hosts := []string{"*.a.test", "b.test"}
+	v := apply(t, &version{}, settings{Image: "shop:1", Port: 80, CheckPath: new("/up"), Hosts: hosts})
+	for _, step := range []struct {
+		change
+		want string
+	}{
+		{change{RemoveHost: "b.test"}, "www.a.test"},
+		{change{AddHost: "c.test", Like: "*.a.test"}, "www.a.test"},
+		{change{RemoveHost: "*.a.test"}, "c.test"},
+		{change{RemoveHost: "c.test"}, "c.test"},
+		{change{AddHost: "d.test"}, "d.test"},
+	} {
+		step.Group = "shop"
+		next, err := tryChange(v, step.change)
+		if err != nil || next.Submission == nil {
+			t.Fatalf("%+v: got %+v, %v", step.change, next, err)
+		}
+
+		file := written(t, next.Submission.Source)
+		if sentHost(next) != step.want || sentHost(file) != step.want {
+			t.Errorf("%+v: the job has %q and its file %q, want %q", step.change, sentHost(next), sentHost(file),
+				step.want)
+		}
+		if inPlace := state.SameWork(v.Job, next.Job, "shop"); inPlace != (sentHost(v) == step.want) {
+			t.Errorf("%+v: applied in place: %t", step.change, inPlace)
+		}
+		if !state.SameWork(file.Job, next.Job, "shop") {
+			t.Errorf("%+v: the file has other tasks", step.change)
+		}
+		v = next
+	}
+}
+
+func TestHandwrittenCheckLosesRemovedHost(t *testing.T) {
+	const tags = "tags = [\"traefik.http.routers.w.rule=Host(`a.io`) || Host(`b.io`)\"]"
+	for header, want := range map[string]string{
+		`header = { Host = ["a.io"], Accept = ["*/*"] }`: "b.io",
+		`header { Host = ["a.io"] }`:                     "b.io",
+		`header { Host = ["localhost"] }`:                "localhost",
+	} {
+		check := "\ncheck {\ntype = \"http\"\npath = \"/\"\ninterval = \"5s\"\ntimeout = \"2s\"\n" + header + "\n}"
+		got, err := tryChange(webWith(t, service(tags+check)), change{RemoveHost: "a.io"})
+		if err != nil || got.Submission == nil {
+			t.Fatalf("%s: got %+v, %v", header, got, err)
+		}
+		if sentHost(got) != want || !state.SameChecks(got.Job, written(t, got.Submission.Source).Job, "web") {
+			t.Errorf("%s: got %q, want %q, and the file\n%s", header, sentHost(got), want, got.Submission.Source)
+		}
+	}
+}
