@@ -203,11 +203,11 @@ type scope struct {
 	group, task string
 	prefix      string // of its settings
 
-	mounted      map[string]bool       // of a group, the labels of the volumes that a task mounts
-	sources      [2]map[string]string  // of a task, the volumes that it mounts by their labels, before and after
-	secrets      [2]map[string]*secret // of a task, before and after
-	generated    map[string]bool       // by destination, whether a template stands for a secret in both versions
-	namesEnvFile bool                  // a change lists the values that its env file gains and loses
+	mounted    map[string]bool       // of a group, the labels of the volumes that a task mounts
+	sources    [2]map[string]string  // of a task, the volumes that it mounts by their labels, before and after
+	secrets    [2]map[string]*secret // of a task, before and after
+	generated  map[string]bool       // by destination, whether a template stands for a secret in both versions
+	namedItems []string              // that its env file gains or loses, if a change lists them
 }
 
 // scopesOf returns the scopes of two versions by their paths.
@@ -252,7 +252,7 @@ var (
 	templatePath = regexp.MustCompile(`^template\."([^"]+)"`)
 	sourcePath   = regexp.MustCompile(`^volume\.(.+)\.source$`)
 	mountPath    = regexp.MustCompile(`^volume_mount\."(.+)"\.volume$`)
-	secretValue  = regexp.MustCompile(`^\$\{secret\.([\w-]+)\.[^}]+}$`)
+	secretValue  = regexp.MustCompile(`^\$\{secret\.([\w-]+)\.([^}]+)}$`)
 	hostRule     = regexp.MustCompile("Host(?:SNI)?\\(`([^`]+)`")
 )
 
@@ -299,7 +299,7 @@ func (s *scope) describeEnv(name string, d state.DiffLine) []Change {
 	switch {
 	case secret == nil || (wasSecret && d.New != ""):
 		return []Change{s.change(KindEnv, "env "+name, d.Old, d.New)}
-	case secret[1] == envFileLabel && s.namesEnvFile:
+	case secret[1] == envFileLabel && slices.Contains(s.namedItems, secret[2]):
 		return nil
 	case wasSecret:
 		return []Change{s.change(KindSecret, "secret", name, "")}

@@ -131,3 +131,28 @@ func TestFlagsOfDeploy(t *testing.T) {
 		}
 	}
 }
+
+// A task may get only the items of its env file that its env block refers to.
+func TestSecretThatItsEnvFileKeeps(t *testing.T) {
+	const old, updated = "nomad/jobs/s/env-file/v-aaaaaaaaaa", "nomad/jobs/s/env-file/v-bbbbbbbbbb"
+	files := map[string]map[string]string{old: {"A": "1", "B": "1"}, updated: {"A": "2", "B": "1", "C": "1"}}
+	version := func(path string, names ...string) Version {
+		task := state.Task{Name: "t", Env: map[string]string{}, Templates: []state.Template{
+			{DestPath: "secrets/.env_file.env", EmbeddedTmpl: fmt.Sprintf(`{{ droverSecretEnv %q false "x" }}`, path)},
+		}}
+		for _, name := range names {
+			task.Env[name] = "${secret.env_file." + name + "}"
+		}
+		return Version{Job: &state.Job{TaskGroups: []state.TaskGroup{{Name: "g", Tasks: []state.Task{task}}}}}
+	}
+
+	var got []string
+	a, b := version(old, "A"), version(updated, "A", "B", "C")
+	items := func(path string) map[string]string { return files[path] }
+	for _, x := range Describe(state.DiffJobs(a.Job, b.Job), a, b, items) {
+		got = append(got, x.Setting+": "+x.New+x.Note)
+	}
+	if got, want := strings.Join(got, "; "), "env file: C added; A changed; secret: B"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

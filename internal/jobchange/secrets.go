@@ -120,21 +120,27 @@ func (s *scope) variableChange(setting, old, updated string, items Items) Change
 		c.Note = cmp.Or(items.Compare(old, updated), c.Note)
 	}
 	if setting == "env file" {
-		note := items.Compare(old, updated)
-		c.Kind, c.Note, s.namesEnvFile = KindEnvFile, cmp.Or(note, c.Note), note != ""
+		byVerb := items.differences(old, updated)
+		c.Kind, c.Note = KindEnvFile, cmp.Or(describeDifferences(byVerb), c.Note)
+		s.namedItems = slices.Concat(byVerb["added"], byVerb["removed"])
 	}
 	return c
 }
 
 // Compare names the values in which two env files differ, or returns "" if that is unknown. A path may be "".
 func (items Items) Compare(oldPath, newPath string) string {
+	return describeDifferences(items.differences(oldPath, newPath))
+}
+
+// differences returns the names of the values that are "added", "changed" and "removed", or nil if that is unknown.
+func (items Items) differences(oldPath, newPath string) map[string][]string {
 	var sides [2]map[string]string
 	for i, path := range []string{oldPath, newPath} {
 		if items != nil && deploy.EnvFilesIn(path) != nil {
 			sides[i] = items(path)
 		}
 		if sides[i] == nil && path != "" {
-			return ""
+			return nil
 		}
 	}
 
@@ -150,6 +156,13 @@ func (items Items) Compare(oldPath, newPath string) string {
 		if _, existed := sides[0][name]; !existed {
 			byVerb["added"] = append(byVerb["added"], name)
 		}
+	}
+	return byVerb
+}
+
+func describeDifferences(byVerb map[string][]string) string {
+	if byVerb == nil {
+		return ""
 	}
 
 	var parts []string
