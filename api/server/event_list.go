@@ -103,8 +103,12 @@ func isFailure(e *state.Event) bool {
 		}
 	case p.Node != nil:
 		return e.Type == state.EventNodeStatus && p.Node.Status != state.NodeStatusReady
-	case p.Job != nil:
-		return e.Type == state.EventJobUpdated && p.Job.Blocked != nil
+	case p.Job != nil && p.Job.Blocked != nil && e.Type == state.EventJobUpdated:
+		for _, unplaced := range p.Job.Blocked.Groups {
+			if unplaced > 0 { // a group that waits for its dependencies has none
+				return true
+			}
+		}
 	}
 	return false
 }
