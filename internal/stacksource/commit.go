@@ -1,6 +1,7 @@
 package stacksource
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/drover-io/drover/internal/imageupdate"
@@ -20,6 +21,19 @@ func RunningCommit(snap *state.Snapshot, src *state.StackSource, jobs []*state.J
 		members = append(members, state.StackJob{ID: j.ID, Version: j.Version})
 	}
 	return MatchingCommit(snap, k.Namespace, members, append([]state.StackVersion{*src.Applied}, k.Versions...))
+}
+
+// SubmittedCommit is like RunningCommit for the newest versions of a stack's jobs, whether or not they run. If they
+// match no commit, the newest version of the stack decides.
+func SubmittedCommit(snap *state.Snapshot, src *state.StackSource) string {
+	k := snap.Stack(src.Namespace, src.Name)
+	if k == nil || src.Applied == nil {
+		return ""
+	}
+
+	applied := append([]state.StackVersion{*src.Applied}, k.Versions...)
+	return cmp.Or(MatchingCommit(snap, k.Namespace, CurrentJobs(snap, k), applied),
+		MatchingCommit(snap, k.Namespace, k.Versions[0].Jobs, applied))
 }
 
 // CurrentJobs returns the jobs that a new version of the stack would record.

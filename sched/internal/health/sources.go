@@ -111,7 +111,7 @@ func (o *overview) driftWarning(src *state.StackSource, drift []string) state.Pr
 	what := "differs from commit " + stacksource.Short(src.Applied.Commit)
 	why := sentence.From(strings.Join(drift, ", ")) + " The next change of the directory applies its files again."
 
-	running := stacksource.RunningCommit(o.snap, src)
+	running := stacksource.SubmittedCommit(o.snap, src)
 	if running == "" || running == src.Applied.Commit {
 		return sourceProblem(src, what, why, "Apply the newest commit now", "sync")
 	}
