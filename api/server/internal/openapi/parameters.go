@@ -175,5 +175,8 @@ func logParameters() map[string]queryParameter {
 		"group": {object{"type": "string"}, "only allocations of this task group"},
 		"match": {texts, "only lines that contain this text, ignoring case, or that match a /regular expression/; if " +
 			"repeated, a line must match all"},
+		"recent": {object{"type": "boolean"}, "add the jobs' active and last three runs, and the last allocation of " +
+			"each group that has none running"},
+		"with": {texts, "add the logs of these jobs of the same namespace; repeatable"},
 	}
 }
