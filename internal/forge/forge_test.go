@@ -76,6 +76,56 @@ func TestPostFindsTheAPI(t *testing.T) {
 	}
 }
 
+func TestPostPassesOverOtherRefusals(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		otherCode int // of the paths that are not the API
+		otherBody string
+		code      int
+		body      string
+		want      string
+	}{
+		{"login required", 401, `{"error":"Sign in"}`, 201, "{}", "<nil>"},
+		{"wrong token", 401, `{"error":"Sign in"}`, 401, `{"message":"Bad credentials"}`, "Bad credentials"},
+		{"no access", 302, "", 404, `{"message":"Not Found"}`, "has access"},
+		{"former API of GitLab", 404, `{"error":"404 Not Found"}`, 410, `{"error":"Use V4"}`, "has access"},
+	} {
+		repo := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasPrefix(r.URL.Path, "/api/v3/") {
+				respond(w, tt.code, tt.body)
+			} else {
+				respond(w, tt.otherCode, tt.otherBody)
+			}
+		})
+		err := Post(t.Context(), repo, Status{Commit: "abc", State: Success})
+		if !strings.Contains(fmt.Sprint(err), tt.want) {
+			t.Errorf("%s: got %v, want %q", tt.name, err, tt.want)
+		}
+	}
+}
+
+func TestPostReportsGiteasRefusal(t *testing.T) {
+	for _, tt := range []struct {
+		code       int
+		body, want string
+	}{
+		{403, `{"message":"token lacks a scope"}`, "lacks a scope"},
+		{307, "", "has moved"},
+	} {
+		repo := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasPrefix(r.URL.Path, "/api/v1/") {
+				respond(w, tt.code, tt.body)
+			} else {
+				http.NotFound(w, r)
+			}
+		})
+		err := Post(t.Context(), repo, Status{Commit: "abc", State: Success})
+		if !strings.Contains(fmt.Sprint(err), tt.want) {
+			t.Errorf("%d: got %v, want %q", tt.code, err, tt.want)
+		}
+	}
+}
+
 func TestGitLabRefusesRepeatedState(t *testing.T) {
 	for shown, wantErr := range map[string]bool{"running": false, "failed": true} {
 		repo := serve(t, func(w http.ResponseWriter, r *http.Request) {

@@ -2,7 +2,6 @@ package forge
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -66,9 +65,19 @@ func (e *refusal) Error() string {
 	return status
 }
 
-// found reports whether the request has reached the API that it was meant for. GitLab's former one responds with 410.
-func (e *refusal) found() bool {
-	return e.message != "" && e.code != http.StatusNotFound && e.code != http.StatusGone
+// relevance is higher the more likely the request has reached the API that it was meant for.
+func (e *refusal) relevance() int {
+	fromAPI, notFound := e.message != "", e.code == http.StatusNotFound
+	switch {
+	case e.code == http.StatusGone, notFound && !fromAPI: // GitLab's former API responds with 410
+		return 0
+	case !fromAPI:
+		return 1
+	case notFound:
+		return 2
+	default:
+		return 3
+	}
 }
 
 // Temporary reports whether a call to Post that failed with err may succeed later with the same arguments.
@@ -92,15 +101,19 @@ func Post(ctx context.Context, repo Repository, status Status) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	var first error
+	// No refusal ends the search, because a forge may refuse the paths of other forges in any way.
+	var best *refusal
 	for _, e := range endpoints {
 		err := c.post(ctx, e, status)
-		if refused, ok := errors.AsType[*refusal](err); !ok || refused.found() || Temporary(err) {
+		refused, ok := errors.AsType[*refusal](err)
+		if !ok || Temporary(err) {
 			return err
 		}
-		first = cmp.Or(first, err)
+		if best == nil || refused.relevance() >= best.relevance() {
+			best = refused
+		}
 	}
-	return first
+	return best
 }
 
 type client struct {
