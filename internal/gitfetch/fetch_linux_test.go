@@ -159,6 +159,24 @@ func TestRejectedCommits(t *testing.T) {
 	}
 }
 
+func TestRepeatedTreesAreRejected(t *testing.T) {
+	r := newRepo(t)
+	r.commit("touch file")
+
+	// Twelve small objects describe a trillion files.
+	tree := r.git("rev-parse", "HEAD^{tree}")
+	for range 12 {
+		tree = r.git("-c", `alias.repeat=!printf '040000 tree `+tree+`\t%s\n' $(seq 10) | git mktree`, "repeat")
+	}
+	commit := r.git("commit-tree", "-m", "repeat", tree)
+	r.git("update-ref", "refs/heads/main", commit)
+
+	_, err := gitfetch.Fetch(t.Context(), r.Remote, commit, ".", "")
+	if !errors.Is(err, gitfetch.ErrRejected) || !strings.Contains(err.Error(), "more than 10000 files") {
+		t.Errorf("Fetch: %v; want a rejection for the number of files", err)
+	}
+}
+
 func TestLargeRepository(t *testing.T) {
 	tier.Slow(t, "transfers hundreds of megabytes")
 	r := newRepo(t)

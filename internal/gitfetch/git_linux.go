@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"os/exec"
@@ -93,13 +94,24 @@ func newGit(r Remote) (git, error) {
 	return git{remote: r, env: env}, nil
 }
 
-// run runs git and returns its standard output.
+// closingWriter fails once its buffer is full, which closes the pipe of a command and so ends it.
+type closingWriter struct{ buffer *capped.Buffer }
+
+func (w closingWriter) Write(p []byte) (int, error) {
+	if w.buffer.Truncated() {
+		return 0, io.ErrShortWrite
+	}
+	return w.buffer.Write(p)
+}
+
+// run runs git and returns its standard output. It stops git after maxListing bytes, because a few trees that repeat
+// each other can list billions of files.
 func (g git) run(args ...string) (string, error) {
 	stdout, stderr := capped.Head(maxListing), capped.Tail(maxListing)
 	cmd := exec.Command("git", args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = g.env, stdout, stderr
+	cmd.Env, cmd.Stdout, cmd.Stderr = g.env, closingWriter{stdout}, stderr
 	err := cmd.Run()
-	if err == nil {
+	if err == nil || stdout.Truncated() {
 		return stdout.String(), nil
 	}
 	if isFull() {
