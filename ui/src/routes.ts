@@ -70,7 +70,7 @@ export const routes: Route[] = [
   { path: "namespaces", title: "Namespaces", page: NamespacesPage, icon: "namespaces", group: "Access" },
   { path: "tokens", title: "Tokens", page: TokensPage, icon: "tokens", group: "Access", capability: "operator:read" },
   { path: "audit", title: "Audit log", page: AuditPage, icon: "audit", group: "Access", capability: "operator:read" },
-  { path: "settings", title: "Settings", page: SettingsPage, icon: "settings", key: ",", footer: true },
+  { path: "settings", title: "Preferences", page: SettingsPage, icon: "settings", key: ",", footer: true },
   { path: "services", hasID: true, title: "Service", page: ServicePage },
   { path: "volumes", hasID: true, title: "Volume", page: VolumePage },
   { path: "applications", title: "Applications", page: OverviewPage },

@@ -19,6 +19,22 @@ test("the values of templates are listed with their variables", async () => {
   assert.deepEqual(got, ["USER:app/db", "URL:app/db", "MAYBE:extra", ":extra"]);
 });
 
+test("a value that is masked, or replaces or looks like a secret, is stored as one", async () => {
+  const { storesSecret } = await importSource("apps/envvalues.ts");
+  const url = (password, host = "db") => `postgres://u:${password}@${host}/x`;
+  const reference = `$\{secret.env.PASSWORD}`;
+  for (const [name, old, value, want] of [
+    ["THEME", "light", "dark", false],
+    ["API_TOKEN", "old", "new", true],
+    ["URL", "postgres://db/x", url("new"), true],
+    ["URL", url("old"), "postgres://db/x", true],
+    ["FLAGS", `--auth ${reference}`, "--auth new", true],
+    ["URL", url(reference), url(reference, "db2"), false],
+  ]) {
+    assert.equal(storesSecret({ name, source: { kind: "plain", value: old } }, value), want, `${old} to ${value}`);
+  }
+});
+
 describe("the settings and data of an application", () => {
   let cluster, page;
   const failures = [];
@@ -94,6 +110,14 @@ describe("the settings and data of an application", () => {
     await submit("Change… THEME", { "New value": "green" });
     await expectText("Change THEME. The release");
     assert.deepEqual((await get("job/blog")).TaskGroups[0].Tasks[0].Env, { THEME: "green" });
+
+    await page.getByRole("button", { name: "Change… THEME" }).click();
+    await dialog().getByLabel("New value").fill("https://u:not-for-pages-5@themes");
+    await dialog().getByText("It is stored as a secret").waitFor();
+    assert.doesNotMatch(await dialog().innerText(), /not-for-pages/);
+    await dialog().locator(".btn.primary").click();
+    await waitUntil("it is a secret", async () => (await envFile("blog")).THEME === "https://u:not-for-pages-5@themes");
+    assert.doesNotMatch(JSON.stringify(await get("job/blog")), /not-for-pages/);
   });
 
   test("a Kubernetes secret changes in its variable", async () => {
@@ -122,6 +146,6 @@ describe("the settings and data of an application", () => {
     t.after(() => tab.context().close());
     await open("blog", "settings", tab);
     await tab.getByText("not available to your token").waitFor();
-    assert.equal(await tab.locator(".app-settings button:enabled").count(), 0);
+    assert.equal(await tab.locator(".app-settings :is(button:enabled, a.btn)").count(), 0);
   });
 });

@@ -15,7 +15,10 @@ describe("the page of an application", () => {
   const button = (name, scope = tab) => scope.getByRole("button", { name, exact: true });
   const dialog = () => tab.locator("dialog[open]");
   const job = (id) => call(cluster.url, "GET", `/v1/job/${id}?namespace=shop`);
-  const labels = async () => [...new Set(await tab.locator(".logs li > b").allInnerTexts())].sort().join(" ");
+  const labels = async () => {
+    const texts = await tab.locator(".logs li > b").allInnerTexts();
+    return [...new Set(texts.map((text) => text.trim()))].sort().join(" ");
+  };
   const expectLabels = (want) => waitUntil(`the logs are those of ${want}`, async () => (await labels()) === want);
 
   before(async () => {
@@ -40,6 +43,15 @@ describe("the page of an application", () => {
     await expectLabels("worker");
     await tab.reload();
     await expectLabels("worker");
+  });
+
+  test("the job's page does not count the replicas of a scheduled command", async () => {
+    await tab.goto(`${cluster.url}/ui/jobs/shop@shop`);
+    await row("Task groups", "report").getByText("scheduled").waitFor();
+    assert.equal(await row("Task groups", "report").getByRole("button").count(), 0);
+    await region("Summary").getByText("3 of 3").waitFor();
+    assert.doesNotMatch(await region("Summary").innerText(), /0 of 0/);
+    await open("shop");
   });
 
   test("the dialogs are accessible", async () => {
@@ -78,11 +90,13 @@ describe("the page of an application", () => {
     const failure = { status: 503, json: { Code: "unavailable", Message: "the leader is gone" } };
     await tab.route(isIndexer, (r) => (r.request().method() === "DELETE" ? r.fulfill(failure) : r.continue()));
     await button("Stop for maintenance…").click();
+    await dialog().getByText("Stop search for maintenance? namespace shop").waitFor();
     await button("Stop", dialog()).click();
     await dialog().getByText("Stopped only search-api and search-report. Failed for search-indexer").waitFor();
     await tab.unroute(isIndexer);
     await button("Stop", dialog()).click();
     await tab.locator(".title").getByText("stopped", { exact: true }).waitFor();
+    await tab.getByText("search is stopped.").waitFor();
 
     assert.deepEqual(await auditDialog(tab, "application-start", "Start…"), []);
     await button("Start…").click();
@@ -90,7 +104,7 @@ describe("the page of an application", () => {
     await row("Processes", "search-indexer").getByText("2 of 2").waitFor();
     assert.equal((await job("search-report")).Stop, false);
 
-    await row("Processes", "search-api").getByRole("link", { name: "Details" }).click();
+    await row("Processes", "search-api").getByRole("link", { name: "Job" }).click();
     await tab.locator(".crumbs").getByRole("link", { name: "search", exact: true }).click();
     await region("Scheduled commands").waitFor();
   });
@@ -98,12 +112,13 @@ describe("the page of an application", () => {
   test("an update shows both digests and deploys the newer one", async () => {
     const [{ Digest, Newest }] = (await job("blog")).NewerImages;
     await open("blog");
-    await button("Update…").click();
+    await button("Update image…").click();
     assert.equal(await dialog().locator("del").innerText(), Digest.slice(7, 19));
     assert.equal(await dialog().locator("ins").innerText(), Newest.slice(7, 19));
+    await dialog().getByText("blog is unavailable while it is replaced.").waitFor();
     assert.deepEqual(await auditTab(tab, "application-update"), []);
     await button("Update", dialog()).click();
-    await button("Update…").waitFor({ state: "detached" });
+    await button("Update image…").waitFor({ state: "detached" });
     assert.ok((await job("blog")).TaskGroups[0].Tasks[0].Config.image.endsWith(Newest));
   });
 
@@ -111,8 +126,10 @@ describe("the page of an application", () => {
     await open("payments");
     await region("Problem").getByText("PAYMENT_KEY").waitFor();
     assert.ok((await region("Problem").boundingBox()).y < (await region("Processes").boundingBox()).y);
-    await region("Problem").getByText("Its replica keeps crashing").waitFor();
+    await region("Problem").getByText("The replica keeps crashing").waitFor();
     assert.deepEqual(await auditTab(tab, "application-crashing"), []);
+    await button("View logs", region("Problem")).click();
+    await tab.waitForURL(/applications\/payments@shop/);
     await open("wiki");
     await region("Git problems").getByText("was not applied").waitFor();
   });

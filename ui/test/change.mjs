@@ -174,7 +174,7 @@ describe("changing a job", () => {
   test("a job without a file offers only the settings that need none", async () => {
     await runJob(cluster.url, "fileless", { count: 0, script: { image: `app@sha256:${"1".repeat(64)}` } });
     await open("deploy/fileless@default");
-    await field("Count").fill("2");
+    await field("Replicas").fill("2");
     assert.equal(await field("Port").count(), 0);
     await button("Review and plan").click();
     await button("Deploy").click();

@@ -58,7 +58,7 @@ describe("an empty cluster", () => {
     await field("Port").fill("8080");
     await field("Host name").fill("shop.example.com");
     await field("Mount path").fill("/data");
-    await button("Add a setting").click();
+    await button("Add value").click();
     await field("Name").fill("MOTTO");
     await field("Value").fill(setting);
     await button("Add a secret").click();
@@ -96,7 +96,7 @@ describe("an empty cluster", () => {
     assert.doesNotMatch(await file.textContent(), /port "http"/);
     await page.getByLabel("Publish on the node").check();
     await file.getByText("to = 5432").waitFor();
-    await field("Count").fill("3");
+    await field("Replicas").fill("3");
     await file.getByText("count = 3").waitFor();
   });
 

@@ -32,7 +32,7 @@ describe("the first page", () => {
     await developer.getByRole("heading", { name: "1 problem, 1 application affected" }).waitFor();
     assert.deepEqual(await names(developer), ["payments", "blog", "shop"]);
     await list(developer)
-      .getByRole("row", { name: /^blog shop running blog\.example\.com v1 newer image .* ago by ci$/ })
+      .getByRole("row", { name: /^blog (shop )?running blog\.example\.com v1 newer image .* ago by ci$/ })
       .waitFor();
     assert.deepEqual(await auditTab(developer, "first-page"), []);
 
@@ -55,6 +55,13 @@ describe("the first page", () => {
     await admin.getByRole("button", { name: /^Show 3 more problems/ }).click();
     await admin.getByRole("heading", { name: /^large-e/ }).waitFor();
     await Promise.all(jobs.map((id) => call(cluster.url, "DELETE", `/v1/job/${id}?purge=true`)));
+  });
+
+  test("lists warnings below the applications, and counts them at the top", async () => {
+    await visit(admin);
+    const warnings = admin.getByRole("region", { name: "Warnings" });
+    await button(admin, /^\d warnings?$/).click();
+    assert.ok((await warnings.boundingBox()).y > (await list(admin).boundingBox()).y);
   });
 
   test("tells production from staging on a phone, as the other lists do", async () => {
@@ -110,6 +117,11 @@ describe("the first page", () => {
     await visit(developer);
     await list(developer).getByText("The servers need an upgrade.").waitFor();
     await developer.getByRole("heading", { name: /^payments/ }).waitFor();
+
+    await developer.route(/v1\/application\//, (route) => route.fulfill({ status: 501, json }));
+    await visit(developer, "applications/blog@shop");
+    await developer.getByRole("link", { name: "its jobs" }).click();
+    await developer.locator("a.name", { hasText: "blog" }).waitFor();
   });
 
   test("stays quick and searchable with 500 applications", async (t) => {
@@ -149,6 +161,6 @@ describe("the first page", () => {
     await list(admin).getByRole("img", { name: "Favorite" }).first().waitFor();
     const shown = await names(admin);
     assert.deepEqual(shown.slice(0, 2).sort(), ["shop", "site-400"]);
-    assert.equal(await list(admin).getByRole("row", { name: /^shop shop/ }).count(), 1);
+    assert.equal(await list(admin).getByRole("row", { name: /^shop (Favorite )?shop/ }).count(), 1);
   });
 });

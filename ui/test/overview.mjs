@@ -44,7 +44,7 @@ test("a favourite job appears on the overview", async () => {
   await page.getByRole("button", { name: "More actions" }).click();
   await page.getByRole("button", { name: "Favorite", exact: true }).click();
   await open("");
-  await page.getByRole("row", { name: /^search default Favorite/ }).waitFor();
+  await page.getByRole("row", { name: /^search Favorite/ }).waitFor();
 });
 
 test("Ctrl-K finds an allocation by an ID prefix, without a mouse", async () => {
@@ -87,7 +87,7 @@ test("settings survive a reload", async () => {
   await page.getByText("Dark", { exact: true }).click();
   await page.getByText("Off", { exact: true }).click();
   await page.reload();
-  await page.getByRole("heading", { name: "Settings" }).waitFor();
+  await page.getByRole("heading", { name: "Preferences" }).waitFor();
   assert.equal(await page.evaluate(() => getComputedStyle(document.documentElement).colorScheme), "dark");
   await page.keyboard.press("?");
   assert.equal(await page.locator("dialog[open]").count(), 0);

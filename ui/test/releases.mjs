@@ -75,6 +75,7 @@ describe("releases", () => {
     await open("blog");
     await button(release("v0"), "Roll back…").click();
     await dialog().getByText("The data in volumes stays as it is.").waitFor();
+    await dialog().getByText("blog is unavailable while it is replaced.").waitFor();
     assert.equal(await dialog().getByLabel("Also restore the data").isChecked(), false);
 
     await cluster.workspace.drover("job scale blog 0 --namespace shop --detach");
@@ -95,6 +96,36 @@ describe("releases", () => {
     await button(release("v4"), "Roll back…").click();
     await dialog().getByText("Version 4 failed when it was deployed").waitFor();
     await confirm("Cancel");
+  });
+
+  test("the older release is the current one until a newer one replaces it", async () => {
+    const tooLarge = "    mem_limit: 400g\n    mem_reservation: 400g\n";
+    const apply = (version, extra, flag) => {
+      const web = `  web:\n    image: registry.example.com/acme/docs:${version}\n    restart: always\n${extra}`;
+      cluster.workspace.write({ "notes/compose.yml": `name: notes\nservices:\n${web}` });
+      return cluster.workspace.drover(`apply -f notes --namespace shop ${flag}`.trim());
+    };
+    await apply("1.0", "", "--wait");
+    await apply("1.1", tooLarge, "");
+    await open("notes");
+    await page.getByRole("link", { name: /^v1 (has not replaced it|is being deployed)$/ }).waitFor();
+    await page.getByText("Release v0").waitFor();
+    await release("v0").getByText("Current").waitFor();
+  });
+
+  test("a job is rolled back without a preview while the leader is too old to plan", async (t) => {
+    const tab = await newPage(cluster.url, cluster.developer);
+    t.after(() => tab.context().close());
+    const json = { Code: "no_route", Message: "no such route" };
+    await tab.route(/v1\/revert-plan/, (route) => route.fulfill({ status: 501, json }));
+    await open("blog", tab);
+    await button(tab, "Roll back…").nth(3).click();
+    await tab.getByText("There is no preview").waitFor();
+
+    const { Version } = await get("job/blog");
+    await button(tab, "Roll back").click();
+    await tab.locator("dialog[open]").waitFor({ state: "hidden" });
+    assert.equal((await get("job/blog")).Version, Version + 1);
   });
 
   test("the running commit follows a rollback, until a sync undoes it", async () => {
@@ -129,6 +160,14 @@ describe("releases", () => {
     await dialog().getByText("has changed since this preview").waitFor();
     await confirm("Cancel");
     await release("After v3").getByText("replicas").first().waitFor();
+  });
+
+  test("no commit is named after a change outside Git", async () => {
+    const { JobModifyIndex } = await get("job/docs");
+    const change = { Group: "web", AddHost: "help.example.com", Like: "docs.example.com", JobModifyIndex };
+    await call(cluster.url, "PUT", "/v1/jobs/setting/docs?namespace=shop", change);
+    await region("Git").getByText("Changed outside Git").waitFor();
+    assert.doesNotMatch(await page.locator(".app-facts").innerText(), /Commit/);
   });
 
   test("a source whose first commit was rejected shows why, also when it is synced again", async () => {

@@ -95,7 +95,7 @@ const stages = [
       application: [app("shop")],
       "application-git": [app("docs")],
       "application-newer": [app("blog")],
-      "application-update": [app("blog"), "Update…"],
+      "application-update": [app("blog"), "Update image…"],
       "application-stop": [app("shop"), "Stop for maintenance…"],
       "application-settings": [app("shop", "/settings")],
       "application-host": [app("shop", "/settings"), "Add host name…"],
@@ -125,20 +125,10 @@ const picture = (file, height) => ({ path: manualDir + file, clip: { x: 0, y: 0,
 
 /** The pictures of the manual, by screenshot name. */
 const manual = {
-  applications: picture("ui-overview.png", 720),
+  applications: picture("ui-overview.png", 890),
   application: picture("ui-application.png", 960),
   "rollback-data": picture("ui-rollback.png", 720),
 };
-
-/** Omits the two warnings that a simulated cluster always has: it lacks WireGuard and an off-site backup. */
-async function omitSimulationWarnings(route) {
-  const response = await route.fetch({ timeout: 0 });
-  if (response.status() !== 200) return route.fulfill({ response });
-
-  const json = await response.json();
-  json.Warnings = json.Warnings?.filter((w) => !["encryption", "backup"].includes(w.Kind));
-  await route.fulfill({ response, json });
-}
 
 /** Opens a page, and takes a screenshot of it in each selected theme and width. */
 async function capture(page, url, name, [path, button], options) {
@@ -172,12 +162,10 @@ async function captureAll(browser, url, token, pages, options) {
   await logIn(page.context(), url, token);
   page.on("console", (m) => isBug(m) && console.log(page.url(), m.text()));
   page.on("pageerror", (e) => console.log(page.url(), String(e)));
-  if (options.manual) await page.route(/v1\/overview/, omitSimulationWarnings);
 
   for (const [name, scene] of Object.entries(pages)) {
     if (options.names.length === 0 || options.names.includes(name)) await capture(page, url, name, scene, options);
   }
-  await page.unrouteAll({ behavior: "ignoreErrors" });
   await page.close();
 }
 

@@ -103,8 +103,7 @@ describe("the everyday tasks of a developer", () => {
   });
 
   task("find why an application is down", async () => {
-    // Which of the two it is depends on how often the replica has crashed.
-    await see(/^(down|deployment failed)$/, row("Applications", "payments"));
+    await see(/^down$/, row("Applications", "payments"));
     await openApplication("payments");
     await page.getByRole("heading", { name: "payments", level: 1 }).waitFor();
     await see("version 2 requires DATABASE_URL", page.getByRole("region", { name: /^(Problem|Last failure)/ }));
@@ -202,7 +201,7 @@ describe("the everyday tasks of a developer", () => {
 
     await see("newer image", row("Applications", "blog"));
     await openApplication("blog");
-    await click(button("Update…"));
+    await click(button("Update image…"));
     await see(digest.slice(7, 19), dialog());
     await confirm("Update");
     await expectSite("http://blog.test", { version: "1.1" });

@@ -64,6 +64,7 @@ export function Stop({ app, jobs: all }: Props) {
   return (
     <Action
       label="Stop for maintenance"
+      danger
       confirmLabel="Stop"
       capability="submit-job"
       namespace={app.Namespace}

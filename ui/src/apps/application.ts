@@ -50,3 +50,9 @@ export const applicationAddresses = (app: ApplicationListItem) => routeTargets(a
 /** Reports whether a job, or the job that it is a run of, belongs to an application. */
 export const hasJob = (app: ApplicationListItem, id: string, namespace: string) =>
   app.Namespace === namespace && (app.Jobs ?? []).some((job) => id === job || id.startsWith(`${job}/`));
+
+/** Returns " by NAME", " from Git" or "". It omits the ID of the token, which looks like a commit. */
+export function byAuthor(author = "") {
+  if (author.startsWith("git:")) return " from Git";
+  return author && ` by ${author.replace(/ \([\da-f]{8}\)$/, "")}`;
+}

@@ -3,13 +3,14 @@ import "./releases.css";
 import { query } from "../api";
 import { changesOf, Diff } from "../components/diff";
 import { formatList } from "../format";
-import type { JobChange, ReleaseChange } from "../types";
+import type { ApplicationProcess, JobChange, ReleaseChange } from "../types";
 
 /** A stack or a job. Every application is one. */
 export interface Subject {
   Name: string;
   Namespace: string;
   IsStack: boolean;
+  Processes?: ApplicationProcess[] | null;
 }
 
 export const subjectPath = (route: string, of: Subject, params = {}) =>
@@ -46,6 +47,18 @@ export function settingsOf(of: Subject, changes: ReleaseChange[]): JobChange[] {
     return { ...change, Setting: names + change.Setting };
   });
   return all.sort((a, b) => Number(b.Kind === "image") - Number(a.Kind === "image"));
+}
+
+/** Warns about the processes whose replicas all stop before a new one is ready. */
+export function Downtime({ names }: { names: string[] }) {
+  if (names.length === 0) return null;
+
+  const text = names.length > 1 ? "are unavailable while they are replaced" : "is unavailable while it is replaced";
+  return (
+    <p class="caution">
+      {formatList(names)} {text}.
+    </p>
+  );
 }
 
 /** The changed fields of the job specifications. */

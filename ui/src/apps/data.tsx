@@ -80,8 +80,8 @@ function Volume({ app, request, listed }: { app: ApplicationView; request: Appli
   const end = (
     <span class="buttons">
       {v.Pool && ["ready", "moving"].includes(v.Status) && <TakeSnapshot volume={v} />}
-      <a class="btn" href={volumeURL(v)} aria-label={`Details of ${v.Name}`}>
-        Details
+      <a class="job-link" href={volumeURL(v)} aria-label={`Volume ${v.Name}`}>
+        Volume
       </a>
     </span>
   );

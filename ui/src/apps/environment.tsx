@@ -9,7 +9,7 @@ import { CheckField, SelectField, TextField, useForm } from "../manage/form";
 import { variableURL } from "../router";
 import type { JobRegisterAnswer } from "../types";
 import { AffectedJobs, useCanUseVariables, useVariableInfo, variableCommand, variablePath } from "../variables/common";
-import { type EnvValue, envValuesOf, type Target, targetsOf } from "./envvalues";
+import { type EnvValue, envValuesOf, hasSecret, shownValue, storesSecret, type Target, targetsOf } from "./envvalues";
 import { changeSetting, deployCommand, overrideNote, SettingAction, type Settings } from "./setting";
 
 const labelsOf = (targets: Target[]) => formatList(targets.map((t) => t.label));
@@ -51,7 +51,7 @@ function Row({ settings, v }: Props) {
         {source.kind !== "plain" && <span class="tag">{isTemplate ? "template" : "secret"}</span>}
       </b>
       <span class="dim">
-        {labelsOf(v.targets)}
+        used by {labelsOf(v.targets)}
         {isTemplate && <small>Change it in the {paths.length > 0 ? "variable" : "job file"}</small>}
         {paths.map((path) => (
           <a key={path} {...(mayLink && { class: "underline", href: variableURL(path, job.Namespace) })}>
@@ -70,6 +70,7 @@ function Row({ settings, v }: Props) {
             settings={settings}
             job={job}
             label="Remove"
+            danger
             subject={name}
             summary={`Remove ${name}`}
             command={source.kind === "plain" ? deployCommand(settings.app, "remove-env", name) : ""}
@@ -82,12 +83,9 @@ function Row({ settings, v }: Props) {
   );
 }
 
-/** Matches the NAME=value of a password that is written in the job. */
-const looksSecret = /^[^=]*(PASS|PW|SECRET|TOKEN|KEY|SALT|CREDENTIAL)|:\/\/[^/@]*:[^$/@][^/@]*@/i;
-
 function ChangeValue({ settings, v }: Props) {
   const { source, name, job } = v;
-  const shown = source.kind === "plain" && !looksSecret.test(`${name}=${source.value}`) ? source.value : undefined;
+  const shown = shownValue(v);
   const { values, bind, reset } = useForm({ value: shown ?? "", task: "" });
   const { value, task } = values;
   const rows = shown?.includes("\n") ? 4 : 0; // an input element would remove the line breaks
@@ -100,12 +98,18 @@ function ChangeValue({ settings, v }: Props) {
       `${shellQuote(job.ID)} ${shellQuote(`${name}=-`)}`,
     effect: `It redeploys every process that has the current value.${envFileNote(settings)}`,
   };
-  const isSecret = source.kind === "inserted";
+  const isSecret = storesSecret(v, value);
+  const embedsSecret = hasSecret(shown ?? "");
+  const hasOtherUses = source.kind === "inserted" || embedsSecret;
   const inJob = {
     run: () => changeSetting(job, { Tasks: idsOf(v), SetEnv: name, Value: value, Secret: isSecret }),
-    command: deployCommand(settings.app, "env", `${name}=${shown === undefined ? "VALUE" : value}`),
-    effect: restarts(v.targets) + (isSecret ? " Other uses of the old value stay as they are." : ""),
+    command: isSecret || embedsSecret ? "" : deployCommand(settings.app, "env", `${name}=${value}`),
+    effect: restarts(v.targets) + (hasOtherUses ? " Other uses of the old secret stay as they are." : ""),
   };
+  const storage =
+    (isSecret && "It is stored as a secret: encrypted, and never shown here.") ||
+    (embedsSecret && "It contains a secret. If you replace that reference, the whole value is stored as a secret.") ||
+    "It is stored as plain text.";
   return (
     <SettingAction
       settings={settings}
@@ -117,7 +121,7 @@ function ChangeValue({ settings, v }: Props) {
       onOpen={reset}
       {...(source.kind === "file" ? inFile : inJob)}
     >
-      <TextField label="New value" secret={shown === undefined} rows={rows} {...bind("value")} />
+      <TextField label="New value" hint={storage} secret={shown === undefined} rows={rows} {...bind("value")} />
       {source.kind === "file" && v.targets.length > 1 && (
         <SelectField
           label="Process"
@@ -161,7 +165,7 @@ function ChangeItem({ settings, v, path, item }: Props & { path: string; item: s
         . To undo the change, restore the variable's previous version; a rollback may not do that.
       </p>
       {info && <AffectedJobs info={info} />}
-      {note && <p class="loss">If the files of {settings.app.Name} set this secret, the next apply overrides it.</p>}
+      {note && <p class="caution">If the files of {settings.app.Name} set this secret, the next apply overrides it.</p>}
     </Action>
   );
 }

@@ -78,3 +78,22 @@ export function envValuesOf(job: SettingsJob) {
   }
   return [...all.values()];
 }
+
+/** Matches the NAME=value of a password that is written in the job. */
+const looksSecret = /^[^=]*(PASS|PW|SECRET|TOKEN|KEY|SALT|CREDENTIAL)|:\/\/[^/@]*:[^$/@][^/@]*@/i;
+
+export const hasSecret = (value: string) => /\$\{secret\./.test(value);
+
+/** Returns the current value, or undefined if it is or looks like a secret. */
+export const shownValue = ({ name, source }: EnvValue) =>
+  source.kind === "plain" && !looksSecret.test(`${name}=${source.value}`) ? source.value : undefined;
+
+/** Reports whether a new value is to be stored as a secret. The references in a secret would not be expanded. */
+export function storesSecret(v: EnvValue, value: string) {
+  const old = shownValue(v);
+  if (old === undefined) return true;
+
+  const keepsReference = captures(old, /(\$\{[^{}]+\})/g).some((reference) => value.includes(reference));
+  if (keepsReference || hasSecret(value)) return false;
+  return hasSecret(old) || looksSecret.test(`${v.name}=${value}`);
+}

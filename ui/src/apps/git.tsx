@@ -37,7 +37,7 @@ export function GitSource({ app }: { app: ApplicationView }) {
 
   const { LastRun: run, Failure: failure, Settings: settings } = src;
   const state = states[src.Result] ?? "blocked";
-  const isUnproven = run?.Commit.startsWith(app.Commit ?? "") && run.Applied && src.Result !== "deployed";
+  const isUnproven = app.Commit && run?.Commit.startsWith(app.Commit) && run.Applied && src.Result !== "deployed";
   const warnings = [
     src.Paused && `Paused${src.Paused === "restore" ? " by a restore of the cluster" : ""}: new commits are not applied`,
     src.Drift && `Changed since the last sync: ${formatList(src.Drift)}`,
@@ -50,9 +50,7 @@ export function GitSource({ app }: { app: ApplicationView }) {
         <dl>
           <div>
             <dt>{isUnproven ? "Applied commit" : "Running commit"}</dt>
-            <dd>
-              <Commit id={app.Commit} />
-            </dd>
+            <dd>{app.Commit || app.Release == null ? <Commit id={app.Commit} /> : "Changed outside Git"}</dd>
           </div>
           <div>
             <dt>Newest commit</dt>

@@ -10,6 +10,7 @@ import { capitalize, formatList, inRegion, pluralize, shellQuote, withCheckDispl
 import { namespaceFlag } from "../jobs/address";
 import { useQuery } from "../live";
 import type { Release, ReleaseList, ReleaseVolume, SnapshotRestoreView } from "../types";
+import { byAuthor } from "./application";
 import { RawChanges, settingsOf, type Subject, subjectPath } from "./changes";
 
 const maxSettings = 6;
@@ -22,6 +23,7 @@ export function ReleaseHistory(p: {
   of: Subject;
   title: string;
   max: number;
+  running?: number | null; // the version that runs, which is older while the newest has not replaced it
   end?: ComponentChildren;
   buttons?: (r: Release) => ComponentChildren;
   details?: (r: Release) => ComponentChildren;
@@ -31,12 +33,14 @@ export function ReleaseHistory(p: {
   if (!data) return error ? <ErrorPanel error={error} /> : <p class="panel empty">Loading…</p>;
 
   const releases = data.Releases ?? [];
+  const isUnfinished = (releases[0]?.Verdict.Code ?? "") in outcomes;
+  const current = isUnfinished ? releases.find((r) => r.Version === p.running && !r.Drift) : releases[0];
   return (
     <Panel title={p.title} end={p.end}>
       {data.Restoring && <Restore volume={data.Restoring} />}
       <ol class="releases">
         {releases.slice(0, all ? undefined : p.max).map((r, i) => (
-          <Row key={`${r.Version} ${r.Drift}`} of={p.of} r={r} current={i === 0} details={p.details?.(r)}>
+          <Row key={`${r.Version} ${r.Drift}`} of={p.of} r={r} current={r === current} details={p.details?.(r)}>
             {i > 0 && p.buttons?.(r)}
           </Row>
         ))}
@@ -80,10 +84,10 @@ function Row(p: { of: Subject; r: Release; current: boolean; details: ComponentC
         <h3>{r.Drift ? `After v${r.Version}` : `v${r.Version}`}</h3>
         <Status state={state}>{label}</Status>
         {r.Tag && <span class="tag">{r.Tag}</span>}
-        <small>
+        <small title={r.By}>
           {r.Time && <Ago at={r.Time} />}
           {r.Time && " ago"}
-          {r.By && ` by ${r.By}`}
+          {byAuthor(r.By)}
         </small>
         {r.Commit && <small title={r.Commit}>commit {shortCommit(r.Commit)}</small>}
       </div>

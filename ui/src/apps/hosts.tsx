@@ -39,7 +39,12 @@ function routesOf(job: JobView, g: TaskGroup): Route[] {
 }
 
 const keyOf = (r: Route) => JSON.stringify([r.job.ID, r.group, r.host, r.port]);
-const noRestart = "Nothing restarts.";
+
+/** The health check of `drover deploy` sends a host name, and a changed check replaces the replicas. */
+const restartNote = ({ app }: Settings, mayChangeCheck: boolean) =>
+  mayChangeCheck && app.Origin === "deploy"
+    ? "If the health check has to send another name, the replicas are replaced."
+    : "Nothing restarts.";
 
 export function Hosts(settings: Settings) {
   const routes = settings.jobs.flatMap((job) => (job.TaskGroups ?? []).flatMap((g) => routesOf(job, g)));
@@ -52,16 +57,17 @@ export function Hosts(settings: Settings) {
         {named.map((r) => (
           <li key={keyOf(r)}>
             <b>{r.host}</b>
-            <span class="dim">{r.redirectsTo ? `Redirects to ${r.redirectsTo}` : r.process}</span>
+            <span class="dim">{r.redirectsTo ? `redirects to ${r.redirectsTo}` : `served by ${r.process}`}</span>
             <span class="buttons">
               <SettingAction
                 settings={settings}
                 job={r.job}
                 label="Remove"
+                danger
                 subject={r.host}
                 summary={`Remove ${r.host}`}
                 command={deployCommand(settings.app, r.redirectsTo ? "remove-redirect" : "remove-host", r.host!)}
-                effect={`${r.process} gets no more requests for this name. ${noRestart}`}
+                effect={`${r.process} gets no more requests for this name. ${restartNote(settings, !r.redirectsTo)}`}
                 run={() => changeSetting(r.job, { Group: r.group, RemoveHost: r.host })}
               />
             </span>
@@ -90,17 +96,23 @@ function AddHost({ settings, targets }: { settings: Settings; targets: Route[] }
       command={deployCommand(settings.app, "host", host || "NAME")}
       ready={host !== ""}
       onOpen={reset}
-      effect={noRestart}
+      effect={restartNote(settings, !to.host)}
       run={() => changeSetting(to.job, { Group: to.group, AddHost: host, Like: to.host, Port: to.port })}
     >
       <TextField label="Host name" hint="Point its DNS record at any node." {...bind("host")} />
-      <SelectField
-        label="Process"
-        options={targets.map((r) => [keyOf(r), `${r.process}, ${r.host ? `like ${r.host}` : `port ${r.port}`}`])}
-        hint={others.length > 0 ? `${hint} Add it separately to ${formatList(others)}.` : hint}
-        {...bind("target")}
-        value={keyOf(to)}
-      />
+      {targets.length > 1 ? (
+        <SelectField
+          label="Process"
+          options={targets.map((r) => [keyOf(r), `${r.process}, ${r.host ? `like ${r.host}` : `port ${r.port}`}`])}
+          hint={others.length > 0 ? `${hint} Add it separately to ${formatList(others)}.` : hint}
+          {...bind("target")}
+          value={keyOf(to)}
+        />
+      ) : (
+        <p>
+          {to.process} serves it{to.port && ` on port ${to.port}`}. {hint}
+        </p>
+      )}
     </SettingAction>
   );
 }

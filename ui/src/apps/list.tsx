@@ -11,7 +11,7 @@ import { namespace } from "../overview";
 import { favourites } from "../preferences";
 import { getParam, setParam } from "../router";
 import type { ApplicationListItem, Certificate } from "../types";
-import { applicationAddresses, applicationURL, useApplications } from "./application";
+import { applicationAddresses, applicationURL, byAuthor, useApplications } from "./application";
 import { ApplicationStatus } from "./status";
 
 const maxFilterLength = 1_000;
@@ -42,14 +42,14 @@ function useUncertified(apps: ApplicationListItem[]): KnownHosts {
 
 function Address({ app, hosts }: { app: ApplicationListItem; hosts: KnownHosts }) {
   const [first, ...others] = applicationAddresses(app);
-  if (!first) return null;
+  if (!first) return <span aria-hidden="true">–</span>;
 
   const text = first.label.replace(/^https?:\/\//, "");
   const uncertified = certificateState(first.label, hosts) === "missing";
   return (
     <>
       {first.href && !uncertified ? (
-        <a class="link" href={first.href} target="_blank" rel="noopener noreferrer">
+        <a href={first.href} target="_blank" rel="noopener noreferrer">
           {text}
         </a>
       ) : (
@@ -74,24 +74,27 @@ function Release({ app }: { app: ApplicationListItem }) {
 function Deployed({ app }: { app: ApplicationListItem }) {
   if (!app.DeployTime) return null;
 
-  const user = app.DeployedBy?.replace(/ \([0-9a-f]{8}\)$/, ""); // the ID of the token
   return (
     <>
-      <Ago at={app.DeployTime} /> ago{user && (user.startsWith("git:") ? " from Git" : ` by ${user}`)}
+      <Ago at={app.DeployTime} /> ago{byAuthor(app.DeployedBy)}
     </>
   );
 }
 
-const columns = (favorites: ApplicationListItem[], hosts: KnownHosts): Column<ApplicationListItem>[] => [
+type AppColumn = Column<ApplicationListItem>;
+
+const namespaceColumn: AppColumn = { title: "Namespace", width: "12%", class: "wide dim", cell: (a) => a.Namespace };
+
+const columns = (favorites: ApplicationListItem[], hosts: KnownHosts, namespaced: boolean): AppColumn[] => [
   {
     title: "Name",
-    width: "24%",
+    width: "16%",
     cell: (app) => (
       <>
         <a class="name" href={applicationURL(app)}>
           {app.Name}
         </a>{" "}
-        <small>{app.Namespace}</small>{" "}
+        {namespaced && <small class="narrow">in {app.Namespace}</small>}{" "}
         {favorites.includes(app) && (
           <small role="img" aria-label="Favorite">
             ★
@@ -100,21 +103,30 @@ const columns = (favorites: ApplicationListItem[], hosts: KnownHosts): Column<Ap
       </>
     ),
   },
+  ...(namespaced ? [namespaceColumn] : []),
   {
     title: "State",
-    width: "16%",
+    width: "15%",
+    class: "state",
     tooltip: (app) => app.Condition?.Summary ?? "",
     cell: (app) => <ApplicationStatus app={app} />,
   },
   {
     title: "URL",
+    class: "url dim",
     tooltip: (app) => formatList(applicationAddresses(app).map((a) => a.label)),
     cell: (app) => <Address app={app} hosts={hosts} />,
   },
-  { title: "Release", width: "18%", tooltip: (app) => app.Commit ?? "", cell: (app) => <Release app={app} /> },
+  {
+    title: "Release",
+    width: "15%",
+    class: "release",
+    tooltip: (app) => app.Commit ?? "",
+    cell: (app) => <Release app={app} />,
+  },
   {
     title: "Deployed",
-    width: "21%",
+    width: "20%",
     class: "wide dim",
     tooltip: (app) => app.DeployedBy ?? "",
     cell: (app) => <Deployed app={app} />,
@@ -149,6 +161,7 @@ export function useApplicationRows() {
 export function ApplicationList({ rows }: { rows: NonNullable<ReturnType<typeof useApplicationRows>> }) {
   const { apps, favorites, search, page, total, error } = rows;
   const hosts = useUncertified(apps);
+  const namespaced = namespace.value === "*" && apps.some((app) => app.Namespace !== "default");
   const top = useRef<HTMLDivElement>(null);
 
   const turnTo = (next: number) => {
@@ -173,7 +186,7 @@ export function ApplicationList({ rows }: { rows: NonNullable<ReturnType<typeof 
   return (
     <div class="applications" ref={top}>
       <Panel title="Applications" note={search && total > 0 && pluralize(total, "match", "matches")} end={searchField}>
-        {apps.length > 0 && <Table columns={columns(favorites, hosts)} rows={apps} id={keyOf} />}
+        {apps.length > 0 && <Table columns={columns(favorites, hosts, namespaced)} rows={apps} id={keyOf} />}
         {error ? (
           <p class="empty" role="alert">
             <b>Cannot list the applications</b>

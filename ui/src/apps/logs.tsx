@@ -9,6 +9,8 @@ import type { ApplicationView, LogLine } from "../types";
 const maxFilters = 10;
 /** The limit of the logs route. */
 const maxJobs = 200;
+/** Labels are padded to at most this many characters, so that the messages align. */
+const maxLabelWidth = 18;
 
 /** A process or scheduled command. */
 interface Part {
@@ -24,7 +26,7 @@ function select(part?: Part) {
 }
 
 /** Shows only the logs of a process or command, and scrolls to them. */
-export function showLogs(part: Part) {
+export function showLogs(part?: Part) {
   select(part);
   document.getElementById("logs")?.scrollIntoView({ block: "nearest" });
 }
@@ -65,6 +67,8 @@ export function ApplicationLogs({ app }: { app: ApplicationView }) {
   const [job, ...others] = [...new Set(shown.map((p) => p.Job!))].sort();
   const streams = shown.reduce((n, p) => n + 2 * (p.Wanted ?? 3), 0);
   const filters = parts.length <= maxFilters ? parts : parts.filter((p) => p === selected);
+  const labelWidths = shown.map((p) => p.Name.length + ((p.Wanted ?? 0) > 1 ? "[0]".length : 0));
+  const width = Math.min(maxLabelWidth, Math.max(...labelWidths));
   return (
     <Logs
       source={{
@@ -76,7 +80,7 @@ export function ApplicationLogs({ app }: { app: ApplicationView }) {
         streams,
       }}
       note={others.length > maxJobs ? `of the first ${maxJobs + 1} jobs` : undefined}
-      nameOf={(l) => labelOf(parts, l)}
+      nameOf={(l) => labelOf(parts, l).padEnd(width)}
     >
       {parts.length > 1 && filters.length > 0 && (
         <div class="toolbar log-filters">

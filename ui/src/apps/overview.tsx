@@ -1,12 +1,13 @@
 // The first tab of an application: what is wrong, what runs, and the logs.
 import { useState } from "preact/hooks";
+import { StatusIcon } from "../components/icons";
 import { ProblemItem, problemKey } from "../components/problem";
 import { pluralize } from "../format";
 import { Attention, useJobState } from "../jobs/attention";
 import { jobProblems, useOverview } from "../overview";
 import type { ApplicationView, JobListItem, Overview, Problem } from "../types";
 import { applicationURL } from "./application";
-import { ApplicationLogs } from "./logs";
+import { ApplicationLogs, showLogs } from "./logs";
 import { Commands, Processes } from "./processes";
 
 /** Each explained job takes several requests. */
@@ -30,12 +31,20 @@ export function OverviewTab({ app, jobs: listed }: { app: ApplicationView; jobs:
   const [initial] = useState(jobs);
   return (
     <div class="stack app-overview">
+      {app.State === "stopped" && (
+        <div class="banner notice">
+          <StatusIcon state="stopped" />
+          <p>
+            <b>{app.Name} is stopped.</b> If it has host names, their visitors see a maintenance page.
+          </p>
+        </div>
+      )}
       <SourceProblems app={app} overview={overview} />
       {jobs.slice(0, maxExplained).map((ID) => (
         <JobAttention key={ID} app={app} id={ID} awaited={initial.includes(ID)} />
       ))}
       {jobs.length > maxExplained && (
-        <p class="dim">Not shown: {pluralize(jobs.length - maxExplained, "more job")}. See Details below.</p>
+        <p class="dim">Not shown: {pluralize(jobs.length - maxExplained, "more job")}. Select Job in their rows.</p>
       )}
       {!app.Jobs?.length && (
         <p class="panel empty">
@@ -56,9 +65,30 @@ export function OverviewTab({ app, jobs: listed }: { app: ApplicationView; jobs:
 /** While an awaited job loads, the style sheet hides the tab, whose panels would otherwise move. */
 function JobAttention({ app, id, awaited }: { app: ApplicationView; id: string; awaited: boolean }) {
   const { state, error } = useJobState({ ID: id, Namespace: app.Namespace });
-  if (state) return <Attention state={state} named={id !== app.Name} brief />;
+  if (state) return <Attention state={state} named={id !== app.Name} appButtons={<NextSteps app={app} id={id} />} />;
   if (error) return <p class="dim">Cannot read the state of {id}: {error.message}</p>;
   return awaited ? <p class="dim loading">Loading…</p> : null;
+}
+
+/** The buttons below the problem of a job's task. */
+function NextSteps({ app, id }: { app: ApplicationView; id: string }) {
+  const parts = [...(app.Processes ?? []), ...(app.Commands ?? [])].filter((p) => p.Job === id);
+  const failing = parts.filter((p) => p.State === "failing");
+  return (
+    <>
+      <button type="button" class="btn" onClick={() => showLogs(failing.length === 1 ? failing[0] : undefined)}>
+        View logs
+      </button>
+      <a class="btn" href={applicationURL(app, "settings")}>
+        Change settings
+      </a>
+      {Boolean(app.NewerRelease ?? app.Release) && (
+        <a class="btn" href={applicationURL(app, "releases")}>
+          View releases
+        </a>
+      )}
+    </>
+  );
 }
 
 /** Lists the problems and warnings of the application's Git source. */

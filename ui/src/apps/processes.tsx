@@ -27,22 +27,22 @@ const standings: Record<string, [State, string?]> = {
   running: ["running"],
   complete: ["complete"],
   succeeded: ["complete"],
-  stopped: ["complete"],
+  stopped: ["stopped"],
 };
 
-const Details = ({ job }: { job: JobRef }) => (
+const JobLink = ({ job }: { job: JobRef }) => (
   <a class="job-link" href={jobURL(job.ID, job.Namespace)} title={`Job ${job.ID}`}>
-    Details
+    Job
   </a>
 );
 
-/** Shows an image without its digest, unless it has no tag. */
+/** Shows an image without its registry and path, and without its digest unless it has no tag. */
 function Image({ of }: { of: ApplicationProcess }) {
   const image = of.Image ?? "";
   return (
     <>
       <span class="mono" title={image}>
-        {image.replace(/(:[^/@]+)@.*/, "$1").replace(/(@sha256:\w{12})\w*/, "$1")}
+        {image.replace(/.*\//, "").replace(/(:[^/@]+)@.*/, "$1").replace(/(@sha256:\w{12})\w*/, "$1")}
       </span>{" "}
       {of.NewerImage?.Newest && <span class="tag">newer image</span>}
     </>
@@ -59,7 +59,7 @@ export function Processes({ app, jobs }: { app: ApplicationView; jobs: JobListIt
         <LogsButton app={app} part={p} />
         <ShellLink app={app} process={p} />
         {scalable && <Scale job={job} group={p.Group} title={`Scale ${p.Name}`} />}
-        <Details job={job} />
+        <JobLink job={job} />
       </div>
     );
   };
@@ -97,7 +97,7 @@ export function Commands({ app }: { app: ApplicationView }) {
       <div class="buttons">
         <LogsButton app={app} part={c} />
         {c.State !== "stopped" && (c.Parameterized ? <DispatchJob job={job} /> : runNow)}
-        <Details job={job} />
+        <JobLink job={job} />
       </div>
     );
   };

@@ -13,10 +13,11 @@ export function ReleasesTab({ app }: { app: ApplicationView }) {
           of={app}
           title="Releases"
           max={12}
+          running={app.Release}
           buttons={(r) => (
             <>
-              {r.HasSnapshots && <Rollback of={app} version={r.Version} withData />}
               <Rollback of={app} version={r.Version} />
+              {r.HasSnapshots && <Rollback of={app} version={r.Version} withData />}
             </>
           )}
         />

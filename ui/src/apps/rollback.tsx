@@ -10,7 +10,7 @@ import { capitalize, formatAge, formatDate, formatList, shellQuote } from "../fo
 import { namespaceFlag } from "../jobs/address";
 import { ErrorLine, toApiError } from "../manage/form";
 import type { DataRevertAnswer, RollbackPlan } from "../types";
-import { RawChanges, settingsOf, type Subject, subjectPath } from "./changes";
+import { Downtime, RawChanges, settingsOf, type Subject, subjectPath } from "./changes";
 
 /** What the user confirms. It is read once, so that it cannot change unnoticed. */
 interface Preview {
@@ -38,13 +38,15 @@ async function loadPreview(of: Subject, version: number, withData: boolean): Pro
     preview.plan = await fetchPlan(of, version);
     if (withData) preview.data = await revertData(of, { Version: version, DryRun: true });
   } catch (e) {
-    preview.error = toApiError(e);
+    // While the leader is too old to plan, a job can still be reverted.
+    const error = toApiError(e);
+    if (error.code !== "no_route" || of.IsStack || withData) preview.error = error;
   }
   return preview;
 }
 
 async function rollBack(of: Subject, { version, plan, data }: Preview) {
-  if ((await fetchPlan(of, version)).Basis !== plan!.Basis) {
+  if (plan && (await fetchPlan(of, version)).Basis !== plan.Basis) {
     const next = "Close this dialog and open it again to see what a rollback would do now.";
     throw new ApiError("conflict", `nothing was rolled back, because ${of.Name} has changed since this preview`, next);
   }
@@ -52,7 +54,7 @@ async function rollBack(of: Subject, { version, plan, data }: Preview) {
 
   const body = of.IsStack
     ? { Version: version, SkipJobs: true }
-    : { JobVersion: version, EnforcePriorVersion: plan!.Version };
+    : { JobVersion: version, EnforcePriorVersion: plan?.Version };
   return write(query(`v1/${kindOf(of)}/${encodeURIComponent(of.Name)}/revert`, { namespace: of.Namespace }), body);
 }
 
@@ -85,6 +87,7 @@ export function Rollback(p: {
     <Action
       label={p.label ?? (p.withData ? "Roll back with data" : "Roll back")}
       confirmLabel={withData ? "Roll back with data" : "Roll back"}
+      danger={withData}
       capability={p.withData && noRestore ? "volume:write" : "submit-job"}
       namespace={of.Namespace}
       title={`Roll back ${of.Name} to v${version}?`}
@@ -110,7 +113,9 @@ export function Rollback(p: {
           />
           <span>
             Also restore the data
-            <small>{capitalize(noRestore) || `Volumes return to their contents from the end of v${version}.`}</small>
+            {(noRestore || !withData) && (
+              <small>{capitalize(noRestore) || `Volumes return to their contents from the end of v${version}.`}</small>
+            )}
           </span>
         </label>
       )}
@@ -120,13 +125,20 @@ export function Rollback(p: {
 }
 
 function Effects({ of, preview: { plan, data, error } }: { of: Subject; preview: Preview }) {
-  if (!plan || error) return <ErrorLine error={error} />;
+  if (error) return <ErrorLine error={error} />;
+  if (!plan) return <p class="caution">There is no preview until the servers are upgraded.</p>;
 
   const changes = plan.Changes ?? [];
   const settings = settingsOf(of, changes);
+  const unavailable = (plan.Unavailable ?? []).map(
+    ({ Job, Group }) => of.Processes?.find((p) => p.Job === Job && p.Group === Group)?.Name ?? Group,
+  );
+  const snapshots = data?.Restore.Volumes?.map((v) => `${v.Name} is restored from snapshot ${v.Snapshot}.`);
+  const steps = (data ? [...(snapshots ?? []), ...(data.Notes ?? [])] : plan.Steps) ?? [];
   return (
     <div class="rollback">
-      {data && <DataEffects of={of} data={data} />}
+      {data ? <DataEffects of={of} data={data} /> : <p class="kept">The data in volumes stays as it is.</p>}
+      {!data && <Downtime names={unavailable} />}
       {!data && plan.NewerData && (
         <p class="loss">The image of {formatList(plan.NewerData)} changes, and may not read its current data.</p>
       )}
@@ -138,14 +150,16 @@ function Effects({ of, preview: { plan, data, error } }: { of: Subject; preview:
 
       <h2>Changes</h2>
       {settings.length > 0 ? <Diff inline changes={settings} /> : <p>No settings change.</p>}
-      {!data && plan.Steps?.map((step) => <p key={step}>{step}</p>)}
       <p>
-        {!data && "The data in volumes stays as it is. "}Replaced replicas lose what they wrote outside of volumes. The
-        values of env files roll back, but other secrets keep their current values.
+        Replaced replicas lose what they wrote outside of volumes. The values of env files roll back, but other secrets
+        keep their current values.
       </p>
-      {changes.some((c) => c.Diff) && (
+      {(steps.length > 0 || changes.some((c) => c.Diff)) && (
         <details>
           <summary>Details</summary>
+          {steps.map((step) => (
+            <p key={step}>{step}</p>
+          ))}
           <RawChanges changes={changes} />
         </details>
       )}
@@ -156,20 +170,17 @@ function Effects({ of, preview: { plan, data, error } }: { of: Subject; preview:
 function DataEffects({ of, data }: { of: Subject; data: DataRevertAnswer }) {
   const stops = (data.Stops ?? []).map((k) => (k.Namespace === of.Namespace ? k.ID : `${k.ID} in ${k.Namespace}`));
   return (
-    <>
-      <div class="loss">
-        {data.Restore.Volumes?.map((v) => (
-          <p key={v.Name}>
-            Volume <b>{v.Name}</b> returns to its contents of <b>{formatAge(v.Time)} ago</b> ({formatDate(v.Time)},
-            snapshot {v.Snapshot}).
-          </p>
-        ))}
-        <p>Later writes are set aside in a new snapshot, and are not merged.</p>
-        <p>
-          Down during the restore: <b>{stops.join(", ")}</b>.
+    <div class="loss">
+      {data.Restore.Volumes?.map((v) => (
+        <p key={v.Name}>
+          Volume <b>{v.Name}</b> returns to its contents of <b class="age">{formatAge(v.Time)} ago</b> (
+          {formatDate(v.Time)}).
         </p>
-      </div>
-      {data.Notes?.map((note) => <p key={note}>{note}</p>)}
-    </>
+      ))}
+      <p>Later writes are set aside in a new snapshot, and are not merged.</p>
+      <p>
+        Down during the restore: <b>{stops.join(", ")}</b>.
+      </p>
+    </div>
   );
 }

@@ -33,7 +33,7 @@ const overrides: Record<string, string> = {
 /** Returns "" for an application of `drover deploy`, which keeps the changes. */
 export function overrideNote(app: ApplicationView) {
   const text = overrides[app.Origin ?? ""];
-  return text ? `${app.Name} ${text} changes made here, so make them there too.` : "";
+  return text ? `${app.Name} ${text} changes made here, so also change the file.` : "";
 }
 
 export const changeSetting = (job: JobView, change: Partial<SettingChange>) =>
@@ -63,6 +63,7 @@ export function SettingAction(p: {
   summary: string; // such as "Remove KEY"
   command: string;
   ready?: boolean;
+  danger?: boolean;
   onOpen?: () => void;
   run: () => Promise<JobRegisterAnswer>;
   effect: string;
@@ -75,6 +76,7 @@ export function SettingAction(p: {
     <Action
       label={p.label}
       subject={p.subject}
+      danger={p.danger}
       title={summary}
       command={p.command}
       capability="submit-job"
@@ -85,7 +87,7 @@ export function SettingAction(p: {
     >
       {p.children && <div class="entries">{p.children}</div>}
       {blocked ? <p class="failed">{blocked}</p> : <p>This is a new release, which you can roll back. {p.effect}</p>}
-      {overrideNote(app) && <p class="loss">{overrideNote(app)}</p>}
+      {overrideNote(app) && <p class="caution">{overrideNote(app)}</p>}
     </Action>
   );
 }

@@ -2,7 +2,7 @@
 import "./settings.css";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type ApiError, query, read } from "../api";
-import { missingPermission, useSelf } from "../auth";
+import { missingPermission, useMissingPermission, useSelf } from "../auth";
 import { ErrorPanel, Panel } from "../components/common";
 import { StatusIcon } from "../components/icons";
 import { editableTasks } from "../deploy/existing";
@@ -60,29 +60,38 @@ export function SettingsTab({ app }: { app: ApplicationView }) {
     <div class="stack app-settings">
       {error && <ErrorPanel error={error} />}
       {submitted && <Progress app={app} {...submitted} />}
-      {note && <p class="dim">{note}</p>}
+      {note && <p class="caution">{note}</p>}
       <Hosts {...settings} />
       <Environment {...settings} />
-      <Panel title="Other settings" note="image, memory, CPU, command, port and volume">
-        <ul class="setting-rows">
-          {jobs.map((job) => (
-            <li key={job.ID}>
-              <b>{job.ID}</b>
-              <span class="buttons">
-                {editableTasks(job).length > 0 && (
-                  <a class="btn" href={jobFormURL(job.ID, job.Namespace)} aria-label={`Edit ${job.ID}`}>
-                    Edit
-                  </a>
-                )}
-                <a class="btn" href={editJobURL(job.ID, job.Namespace)} aria-label={`Edit job file of ${job.ID}`}>
-                  Edit job file
-                </a>
-              </span>
-            </li>
-          ))}
-        </ul>
-      </Panel>
+      <OtherSettings {...settings} />
     </div>
+  );
+}
+
+function OtherSettings({ app, jobs }: Settings) {
+  if (useMissingPermission("submit-job", app.Namespace)) return null;
+
+  const formURL = (job: JobView) => query(jobFormURL(job.ID, job.Namespace), { from: "application" });
+  return (
+    <Panel title="Other settings" note="image, replicas and resources">
+      <ul class="setting-rows">
+        {jobs.map((job) => (
+          <li key={job.ID}>
+            <b>{job.ID}</b>
+            <span class="buttons">
+              {editableTasks(job).length > 0 && (
+                <a class="btn" href={formURL(job)} aria-label={`Edit ${job.ID}`}>
+                  Edit
+                </a>
+              )}
+              <a class="btn" href={editJobURL(job.ID, job.Namespace)} aria-label={`Edit job file of ${job.ID}`}>
+                Edit job file
+              </a>
+            </span>
+          </li>
+        ))}
+      </ul>
+    </Panel>
   );
 }
 
@@ -109,7 +118,7 @@ function Progress({ app, job, result, summary }: Submitted & { app: ApplicationV
     <div class={state === "failed" || state === "blocked" ? "banner" : "banner notice"} role="status" ref={box}>
       <StatusIcon state={state} />
       <p>
-        <b>{summary}.</b> {text}
+        <b>Last change: {summary}.</b> {text}
         {result?.Warnings?.map((warning) => (
           <small key={warning}>{capitalize(warning)}.</small>
         ))}

@@ -6,6 +6,7 @@ import { capitalize } from "../format";
 import { jobPath } from "../jobs/address";
 import type { ApplicationView, JobListItem, JobPlanAnswer, JobRef, JobView } from "../types";
 import { commandsFor, forEachJob } from "./actions";
+import { Downtime } from "./changes";
 
 interface JobUpdate extends JobRef {
   job?: JobView;
@@ -44,7 +45,8 @@ export function Update({ app, jobs: all }: { app: ApplicationView; jobs: JobList
   };
   return (
     <Action
-      label="Update"
+      label="Update image"
+      confirmLabel="Update"
       primary
       capability="submit-job"
       namespace={app.Namespace}
@@ -78,15 +80,18 @@ function Preview({ update: { ID, job, plan, error } }: { update: JobUpdate }) {
   if (!plan?.Pins?.length) return <p>{ID} already has the newest images.</p>;
 
   const unplaced = plan.Groups?.filter((g) => g.Unplaced).map((g) => `No node can run ${g.TaskGroup} now.`) ?? [];
+  const nameOf = (group: string) => (job?.TaskGroups?.length === 1 ? ID : group);
+  const steps = [...new Set(plan.Groups?.map((g) => g.Rollout).filter(Boolean))];
   return (
     <>
+      <Downtime names={(plan.Groups ?? []).filter((g) => g.Downtime).map((g) => nameOf(g.TaskGroup))} />
       <ul class="diff">
         {plan.Pins.map((pin) => {
           const task = job?.TaskGroups?.find((g) => g.Name === pin.TaskGroup)?.Tasks?.find((t) => t.Name === pin.Task);
           return (
             <li key={`${pin.TaskGroup}/${pin.Task}`}>
               <code>
-                {job?.TaskGroups?.length === 1 ? ID : pin.TaskGroup}: {pin.Image}
+                {nameOf(pin.TaskGroup)}: {pin.Image}
               </code>
               <del>{shortDigest(String(task?.Config?.image).split("@")[1])}</del>
               <ins>{shortDigest(pin.Digest)}</ins>
@@ -94,14 +99,19 @@ function Preview({ update: { ID, job, plan, error } }: { update: JobUpdate }) {
           );
         })}
       </ul>
-      {[...new Set(plan.Groups?.map((g) => g.Rollout).filter(Boolean))].map((text) => (
-        <p key={text}>{capitalize(text!)}</p>
-      ))}
       {[...unplaced, ...(plan.Warnings ?? [])].map((text) => (
         <p key={text} class="loss">
           {capitalize(text)}
         </p>
       ))}
+      {steps.length > 0 && (
+        <details>
+          <summary>Details</summary>
+          {steps.map((text) => (
+            <p key={text}>{capitalize(text!)}</p>
+          ))}
+        </details>
+      )}
     </>
   );
 }

@@ -49,6 +49,7 @@ export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; b
   return (
     <DialogForm
       submit="Restore"
+      danger
       command={command(volume) + flags({ as, at: v.backup, node })}
       ready={Boolean(chosen) && as !== ""}
       run={run}

@@ -7,6 +7,21 @@ import { refresh } from "../live";
 import { useMissingPermission } from "../auth";
 import { inRegion } from "../format";
 
+/** Names a namespace, because applications in several may have the same name. */
+export const NamespaceTag = ({ name = "" }: { name?: string }) =>
+  ["", "*", "default"].includes(name) ? null : <span class="tag namespace">namespace {name}</span>;
+
+/** The CLI command of a dialog. No line ends inside a flag. */
+export const Command = ({ text }: { text: string }) => (
+  <code class="mono command">
+    {inRegion(text)
+      .split(/(?<= )(--[a-z-]+)/)
+      .map((part, i) => (i % 2 === 1 ? <span key={i}>{part}</span> : part))}
+  </code>
+);
+
+export const confirmClass = (danger?: boolean) => (danger ? "btn primary danger" : "btn primary");
+
 export function Action(p: {
   label: string; // button label
   subject?: string; // completes the label for screen readers, if a list has many such buttons
@@ -19,6 +34,7 @@ export function Action(p: {
   onClose?: () => void;
   confirmLabel?: string; // label of the dialog's button, if it differs
   primary?: boolean; // the main action of its page
+  danger?: boolean; // confirming stops or removes something
   capability?: string; // required to open the dialog
   namespace?: string; // the namespace in which the capability is required
 }) {
@@ -72,9 +88,11 @@ export function Action(p: {
       <dialog ref={dialog} aria-label={p.title} onClose={onClose} onKeyDown={confirmOnEnter}>
         {open && (
           <div class="empty">
-            <b>{p.title}</b>
+            <b>
+              {p.title} <NamespaceTag name={p.namespace} />
+            </b>
             <div class="dialog-body">{p.children}</div>
-            {p.command && <code class="mono">{inRegion(p.command)}</code>}
+            {p.command && <Command text={p.command} />}
             <div class="dialog-footer">
               {error && (
                 <p role="alert" class="failed">
@@ -82,7 +100,7 @@ export function Action(p: {
                 </p>
               )}
               <div class="buttons">
-                <button class="btn primary" disabled={busy || p.ready === false} onClick={run}>
+                <button class={confirmClass(p.danger)} disabled={busy || p.ready === false} onClick={run}>
                   {p.confirmLabel ?? p.label}
                 </button>
                 <button class="btn" onClick={() => dialog.current?.close()}>

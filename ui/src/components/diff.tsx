@@ -35,18 +35,20 @@ export function Diff({ changes, inline }: { changes: JobChange[]; inline?: boole
         return (
           <li key={[c.Kind, c.Task, c.Setting, c.Old, c.New].join("\n")}>
             <code>{c.Setting.split(".").flatMap((part, i) => (i > 0 ? [".", <wbr key={i} />, part] : [part]))}</code>
-            {before && (
-              <del>
-                <span class="sr">old value: </span>
-                {before}
-              </del>
-            )}
-            {after && (
-              <ins>
-                <span class="sr">new value: </span>
-                {after}
-              </ins>
-            )}
+            <div class={inline && before && after ? "values replaced" : "values"}>
+              {before && (
+                <del>
+                  <span class="sr">old value: </span>
+                  {before}
+                </del>
+              )}
+              {after && (
+                <ins>
+                  <span class="sr">new value: </span>
+                  {after}
+                </ins>
+              )}
+            </div>
             {c.Note && <span>{c.Note}</span>}
           </li>
         );

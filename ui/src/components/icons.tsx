@@ -2,7 +2,16 @@
 import type { ComponentChildren } from "preact";
 import type { JobCondition } from "../types";
 
-export type State = "running" | "pending" | "failed" | "lost" | "unknown" | "complete" | "blocked" | "sleeping";
+export type State =
+  | "running"
+  | "pending"
+  | "failed"
+  | "lost"
+  | "unknown"
+  | "complete"
+  | "stopped"
+  | "blocked"
+  | "sleeping";
 
 const strokeStyle = {
   fill: "none",
@@ -29,6 +38,7 @@ const shapes: Record<State, ComponentChildren> = {
     </>
   ),
   complete: <path d="M3.4 8.6l3 3 6.2-7" {...strokeStyle} stroke-width="2" />,
+  stopped: <rect x="3.5" y="3.5" width="9" height="9" rx="1.5" fill="currentColor" />,
   sleeping: <path d="M6.6 2.4a5.8 5.8 0 1 0 7 7 5.2 5.2 0 0 1-7-7z" fill="currentColor" />,
   blocked: (
     <>
@@ -55,7 +65,7 @@ const conditionIcons: Record<string, State> = {
   sleeping: "sleeping",
   scaled_to_zero: "complete",
   complete: "complete",
-  stopped: "complete",
+  stopped: "stopped",
 };
 
 export const conditionIcon = (c: JobCondition): State => conditionIcons[c.Code] ?? severityIcons[c.Severity] ?? "unknown";

@@ -57,6 +57,7 @@ export function JobActions({ job, deployments }: { job: JobView; deployments: De
       ) : (
         <Action
           label="Stop"
+          danger
           capability="submit-job"
           namespace={job.Namespace}
           title={`Stop ${job.Name}?`}
@@ -74,6 +75,7 @@ export function JobActions({ job, deployments }: { job: JobView; deployments: De
       {job.Status === "dead" && (
         <Action
           label="Delete"
+          danger
           capability="submit-job"
           namespace={job.Namespace}
           title={`Delete ${job.Name}?`}

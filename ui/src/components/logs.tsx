@@ -388,7 +388,7 @@ function LineBlock({ lines, style }: { lines: LogLine[]; style: LineStyle }) {
               {style.label === "task" ? (
                 l.Name.includes(" ") && <b>{l.Task}</b>
               ) : (
-                <b class={`ansi-${colourOf(name)}`}>
+                <b class={`ansi-${colourOf(name.trimEnd())}`}>
                   {name}
                   {style.label === "id" && <small> {shortID(l.Alloc)}</small>}
                 </b>

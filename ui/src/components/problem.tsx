@@ -1,4 +1,5 @@
 // A problem with its cause, the last output of its task, and suggested fixes.
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { applicationOfJob, applicationURL, hasJob } from "../apps/application";
 import { useMissingPermission } from "../auth";
@@ -70,7 +71,8 @@ export function applicationLink(job: JobRef, apps: Applications) {
 
 /**
  * Renders a problem. Set onSubjectPage on the page of the problem's subject, and warning if nothing has failed. A
- * compact problem shows only the start of its cause until the user opens it.
+ * compact problem shows only the start of its cause until the user opens it. An application's page sets appButtons,
+ * which replace the link to an allocation's logs and fold the consequences.
  */
 export function ProblemItem({
   problem: p,
@@ -78,6 +80,7 @@ export function ProblemItem({
   warning,
   compact,
   apps,
+  appButtons,
   consequences = [],
 }: {
   problem: Problem;
@@ -85,6 +88,7 @@ export function ProblemItem({
   warning?: boolean;
   compact?: boolean;
   apps?: Applications;
+  appButtons?: ComponentChildren;
   consequences?: Problem[];
 }) {
   const [expanded, setExpanded] = useState(false);
@@ -93,6 +97,8 @@ export function ProblemItem({
   const page = subjectURL(s) ? undefined : kindPages[p.Kind];
   const url = page ?? subjectURL(s);
   const cause = useOverview().data?.Problems?.find((x) => p.Cause && x.ID === p.Cause);
+  const effects = consequences.length > 0 && <Consequences problems={consequences} apps={apps} />;
+  const taskButtons = p.AllocID && logsExplain(p) && appButtons;
   return (
     <li class={compact ? "problem compact" : "problem"}>
       <StatusIcon state={warning ? "blocked" : problemIcon(p)} />
@@ -110,16 +116,24 @@ export function ProblemItem({
       )}
       {open ? <Details problem={p} linked={url && !cause ? p.AllocID : undefined} /> : <Excerpt problem={p} />}
       {!["job", "stack"].includes(s.Type) && <Affected problem={p} apps={apps} />}
-      {open && consequences.length > 0 && <Consequences problems={consequences} apps={apps} />}
+      {open && effects && appButtons ? (
+        <details class="cause">
+          <summary>Details</summary>
+          {effects}
+        </details>
+      ) : (
+        open && effects
+      )}
       {open && url && !cause && (p.AllocID || p.Kind === "unplaced" || !onSubjectPage) && (
         <div class="buttons">
-          {p.AllocID && (
+          {taskButtons}
+          {p.AllocID && !taskButtons && (
             <a class="btn" href={allocURL(p.AllocID)}>
               {logsExplain(p) ? "View logs" : "View allocation"}
             </a>
           )}
           {p.Kind === "unplaced" && <EditLink job={s.ID} namespace={s.Namespace ?? ""} />}
-          {!onSubjectPage && (
+          {!onSubjectPage && !taskButtons && (
             <a class="btn" href={url}>
               {openLabels[p.Kind] ?? `View ${page ?? s.Type}`}
             </a>

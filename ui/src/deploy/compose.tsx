@@ -60,7 +60,7 @@ export function ComposeForm(props: {
         </p>
         <p class="hint">
           If the project needs other files, such as an env_file or mounted configuration, run{" "}
-          <code class="mono">drover convert</code> in its directory instead.
+          <code class="mono">drover apply -f .</code> in its directory instead.
         </p>
       </Panel>
     </div>

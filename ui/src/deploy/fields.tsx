@@ -50,7 +50,7 @@ export function ContainerFields(p: Props) {
           />
           {p.name}
           <div class="pair">
-            <TextField label="Count" {...field(p, "count")} />
+            <TextField label="Replicas" {...field(p, "count")} />
             <TextField label="Memory" {...field(p, "memory")} />
             <TextField label="CPU in MHz" {...field(p, "cpu")} />
           </div>
@@ -185,7 +185,7 @@ function Environment(p: Props) {
         ))}
         <div class="buttons">
           <button type="button" class="btn" onClick={() => add(false)}>
-            Add a setting
+            Add value
           </button>
           {mayStoreSecrets && (
             <button type="button" class="btn" onClick={() => add(true)}>

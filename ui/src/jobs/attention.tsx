@@ -1,4 +1,5 @@
 // The panels that explain why a job is down, degraded or changing.
+import type { ComponentChildren } from "preact";
 import { Panel } from "../components/common";
 import { DeploymentPanel } from "../components/deployment";
 import { PlacementFailures } from "../components/placementfailures";
@@ -30,8 +31,13 @@ export function useJobState(ref: JobRef) {
 
 type JobState = NonNullable<ReturnType<typeof useJobState>["state"]>;
 
-/** Set named to add the job's name to each title, and brief to omit the panels that only repeat a problem. */
-export function Attention({ state, named, brief }: { state: JobState; named?: boolean; brief?: boolean }) {
+/**
+ * Set named to add the job's name to each title. An application's page sets appButtons for the problems of tasks, which
+ * also omits the panels that only repeat a problem.
+ */
+export function Attention(props: { state: JobState; named?: boolean; appButtons?: ComponentChildren }) {
+  const { state, named, appButtons } = props;
+  const brief = Boolean(appButtons);
   const { job, allocs, found, deployment, failure, failing } = state;
   const of = named ? ` of ${job.Name}` : "";
   const why = `${jobPath(job, "/why")}&stale=true`;
@@ -43,7 +49,13 @@ export function Attention({ state, named, brief }: { state: JobState; named?: bo
   const problems = brief ? briefly(found.Problems ?? []) : found.Problems;
   return (
     <>
-      <Problems job={job} found={{ ...found, Problems: problems }} hideOutput={Boolean(showFailure)} of={of} />
+      <Problems
+        job={job}
+        found={{ ...found, Problems: problems }}
+        hideOutput={Boolean(showFailure)}
+        of={of}
+        appButtons={appButtons}
+      />
       <BeforeCommand job={job} of={of} />
       {showFailure && <JobFailure job={job} failure={failure} current of={of} />}
       {job.Blocked && !linksToPlacement && <Unplaced path={why} of={of} />}
@@ -59,7 +71,7 @@ function briefly(problems: Problem[]): Problem[] {
   const isEffect = (p: Problem) => p.Subject.Type === "service" && p.Cause && problems.some((x) => x.ID === p.Cause);
   return problems
     .filter((p) => !isEffect(p))
-    .map((p) => ({ ...p, What: reword(p.What), Title: p.Title && reword(p.Title) }));
+    .map((p) => ({ ...p, What: reword(p.What).replace(/^its /, "the "), Title: p.Title && reword(p.Title) }));
 }
 
 /** Lists the reasons why allocations cannot be placed. */

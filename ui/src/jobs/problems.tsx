@@ -1,4 +1,5 @@
 // What the cluster reports as wrong with a job.
+import type { ComponentChildren } from "preact";
 import { ProblemItem, problemKey } from "../components/problem";
 import { pluralize } from "../format";
 import { useOrderedHosts } from "../ingress/uncertified";
@@ -24,7 +25,13 @@ export function useJobProblems(ID: string, Namespace: string): FoundProblems | u
 }
 
 /** Lists problems and warnings. Set hideOutput if the page already has the output of the failed task. */
-export function Problems(props: { job: JobView; found: FoundProblems; hideOutput: boolean; of: string }) {
+export function Problems(props: {
+  job: JobView;
+  found: FoundProblems;
+  hideOutput: boolean;
+  of: string;
+  appButtons?: ComponentChildren;
+}) {
   const { job, found, hideOutput, of } = props;
   // These kinds are shown in the deployment and scaling panels.
   const all = [...(found.Problems ?? []), ...(found.Warnings ?? [])].filter(
@@ -43,6 +50,7 @@ export function Problems(props: { job: JobView; found: FoundProblems; hideOutput
               key={problemKey(p)}
               problem={{ ...p, Jobs: undefined, Tail: own && hideOutput ? undefined : p.Tail }}
               onSubjectPage={own && !of}
+              appButtons={props.appButtons}
               warning={found.Warnings?.includes(p)}
               consequences={all.filter((x) => x.Cause && x.Cause === p.ID)}
             />

@@ -26,6 +26,9 @@ export function JobSummary(p: { job: JobView; allocs: AllocListItem[]; hosts: Re
   const tasks = groups.flatMap((g) => g.Tasks ?? []);
   const live = allocs.filter(isLive);
   const targets = routeTargets(routes);
+  const declares = (g: TaskGroup, s: ServiceListItem) =>
+    [g, ...(g.Tasks ?? [])].some((owner) => owner.Services?.some((spec) => spec.Name === s.ServiceName));
+  const served = services.filter((s) => !groups.some((g) => g.Schedule && declares(g, s)));
   const scalable = job.Type === "service" || job.Type === "system";
   return (
     <section class="panel" aria-label="Summary">
@@ -56,7 +59,7 @@ export function JobSummary(p: { job: JobView; allocs: AllocListItem[]; hosts: Re
         <Fact name="Port" items={targets.length > 0 ? [] : portItems(live, p.hosts)} />
         <Fact
           name="Service"
-          items={services.map((s) => (
+          items={served.map((s) => (
             <Service service={s} groups={groups} allocs={live} />
           ))}
         />
@@ -275,6 +278,7 @@ const variableLink = (path: string, namespace: string) =>
 
 function describeScaling(job: JobView, g: TaskGroup): string {
   const prefix = job.TaskGroups!.length > 1 ? `${g.Name}: ` : "";
+  if (g.Schedule) return `${prefix}scheduled`;
   if (job.Type === "system") return `${prefix}one allocation on every eligible node`;
   const count = pluralize(job.JobSummary.Summary?.[g.Name]?.Wanted || g.Count, "allocation");
   const bounds = g.Scaling && `${formatCount(g.Scaling.Min)} to ${formatCount(g.Scaling.Max)}`;

@@ -5,7 +5,8 @@ import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api";
 import { missingPermission, useSelf } from "../auth";
-import { capitalize, inRegion, shellQuote } from "../format";
+import { Command, confirmClass } from "../components/dialog";
+import { capitalize, shellQuote } from "../format";
 import { refresh } from "../live";
 
 /** Reports whether the user is known to have a capability. */
@@ -210,6 +211,7 @@ const closeDialog = (e: Event) => (e.currentTarget as Element).closest("dialog")
  */
 export function DialogForm(p: {
   submit: string;
+  danger?: boolean;
   command: string;
   ready?: boolean;
   run: () => Promise<JSX.Element | void>;
@@ -245,11 +247,11 @@ export function DialogForm(p: {
       <div class="dialog-body">
         <Entries>{p.children}</Entries>
       </div>
-      <code class="mono">{inRegion(p.command)}</code>
+      {p.command && <Command text={p.command} />}
       <div class="dialog-footer">
         <ErrorLine error={error} />
         <div class="buttons">
-          <button class="btn primary" disabled={busy || p.ready === false} onClick={submit}>
+          <button class={confirmClass(p.danger)} disabled={busy || p.ready === false} onClick={submit}>
             {busy ? "Working…" : p.submit}
           </button>
           <button class="btn" disabled={busy} onClick={closeDialog}>

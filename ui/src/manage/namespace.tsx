@@ -200,6 +200,7 @@ export function DeleteNamespace({ namespace: n }: { namespace: NamespaceView }) 
   return (
     <Action
       label="Delete"
+      danger
       title={`Delete namespace ${n.Name}?`}
       ready={n.Jobs === 0}
       command={`drover namespace delete ${shellQuote(n.Name)}`}

@@ -70,6 +70,7 @@ function Logout({ login }: { login: RegistryLoginView }) {
   return (
     <Action
       label="Remove"
+      danger
       capability="submit-job"
       namespace={login.Namespace}
       title={`Remove the login for ${login.Host}?`}

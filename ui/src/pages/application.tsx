@@ -1,12 +1,20 @@
 // The page of an application: its header and tabs.
 import "./application.css";
+import { query } from "../api";
 import { Restart, Start, Stop, useApplicationJobs } from "../apps/actions";
-import { type ApplicationTab, applicationAddresses, applicationURL, useApplication } from "../apps/application";
+import {
+  type ApplicationTab,
+  applicationAddresses,
+  applicationURL,
+  byAuthor,
+  useApplication,
+} from "../apps/application";
 import { OverviewTab } from "../apps/overview";
 import { ShellLink, ShellTab } from "../apps/shell";
 import { ApplicationStatus } from "../apps/status";
 import { Update } from "../apps/update";
 import { Ago, ErrorPanel } from "../components/common";
+import { NamespaceTag } from "../components/dialog";
 import { FavouriteButton } from "../components/favourite";
 import { lazy } from "../components/lazy";
 import { currentLocation, parseNamespacedID } from "../router";
@@ -30,6 +38,7 @@ export function ApplicationPage({ id }: { id: string }) {
   const { name, namespace } = parseNamespacedID(id);
   const { data: app, error } = useApplication({ ID: name, Namespace: namespace });
   const jobs = useApplicationJobs(app);
+  if (!app && error?.code === "no_route") return <NeedsUpgrade name={name} namespace={namespace} />;
   if (!app && error) return <ErrorPanel error={error} />;
   if (!app || !jobs) return <p class="dim">Loading…</p>;
 
@@ -41,13 +50,14 @@ export function ApplicationPage({ id }: { id: string }) {
         <li>
           <a href="./">Applications</a>
         </li>
-        <li>Namespace {app.Namespace}</li>
       </ul>
-      <div class="title app-title">
+      <div class={tab === "shell" ? "title app-title in-shell" : "title app-title"}>
         <h1>{app.Name}</h1>
+        <NamespaceTag name={app.Namespace} />
         <p>
           <ApplicationStatus app={app} />
         </p>
+        <FavouriteButton job={app} iconOnly />
         <Facts app={app} />
         <div class="buttons actions">
           <Update app={app} jobs={jobs} />
@@ -55,7 +65,6 @@ export function ApplicationPage({ id }: { id: string }) {
           <ShellLink app={app} />
           <Restart app={app} jobs={jobs} />
           <Stop app={app} jobs={jobs} />
-          <FavouriteButton job={app} />
         </div>
       </div>
       <nav class="tabs" aria-label="Application">
@@ -79,10 +88,23 @@ export function ApplicationPage({ id }: { id: string }) {
   );
 }
 
+/** An upgraded server lists applications while the leader still cannot describe one. */
+function NeedsUpgrade({ name, namespace }: { name: string; namespace: string }) {
+  return (
+    <p class="panel empty" role="alert">
+      <b>Cannot show this application</b>
+      The servers need an upgrade. See{" "}
+      <a class="link" href={query("jobs", { namespace, search: name.replace(/^job:/, "") })}>
+        its jobs
+      </a>{" "}
+      instead.
+    </p>
+  );
+}
+
 /** Shows where the application is served, and which release runs. */
 function Facts({ app }: { app: ApplicationView }) {
   const addresses = applicationAddresses(app);
-  const user = app.DeployedBy?.replace(/ \([\da-f]{8}\)$/, ""); // the ID of the token looks like a commit
   return (
     <ul class="app-facts" aria-label="Address and release">
       {addresses.slice(0, maxAddresses).map((t) => (
@@ -109,9 +131,16 @@ function Facts({ app }: { app: ApplicationView }) {
       )}
       {app.DeployTime ? (
         <li title={app.DeployedBy}>
-          Deployed <Ago at={app.DeployTime} /> ago{user && ` by ${user}`}
+          Deployed <Ago at={app.DeployTime} /> ago{byAuthor(app.DeployedBy)}
         </li>
       ) : null}
+      {app.NewerRelease != null && (
+        <li>
+          <a href={applicationURL(app, "releases")}>
+            v{app.NewerRelease} {app.State === "rollout" ? "is being deployed" : "has not replaced it"}
+          </a>
+        </li>
+      )}
     </ul>
   );
 }

@@ -2,9 +2,12 @@
 import "../deploy/deploy.css";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiError, read } from "../api";
-import { applicationOfJob, applicationURL } from "../apps/application";
+import { applicationOfJob, applicationURL, useApplication } from "../apps/application";
+import { processName } from "../apps/envvalues";
+import { overrideNote } from "../apps/setting";
 import { useMissingPermission } from "../auth";
 import { ErrorPanel, Panel } from "../components/common";
+import { NamespaceTag } from "../components/dialog";
 import { fetchPlan, Plan } from "../components/plan";
 import {
   type Base,
@@ -20,7 +23,7 @@ import { generate, serviceWarnings } from "../deploy/generate";
 import { isValid, serviceOf, settingsOf, type Values, valuesOf } from "../deploy/values";
 import { jobPath } from "../jobs/address";
 import { ErrorLine, SelectField, useForm, useTask } from "../manage/form";
-import { editJobURL, jobURL, navigate, parseNamespacedID } from "../router";
+import { editJobURL, getParam, jobURL, navigate, parseNamespacedID } from "../router";
 import type { JobGenerateAnswer, JobPlanAnswer, JobView, Task, TaskGroup } from "../types";
 
 type Editable = Base & { limited: boolean };
@@ -44,22 +47,28 @@ export function ChangePage({ id }: { id: string }) {
 
   const tasks = base ? editableTasks(base.job) : [];
   const target = tasks.find((t) => t.id === chosen) ?? tasks[0];
+  const labelOf = ({ group, task }: (typeof tasks)[number]) =>
+    processName(base!.job, group) + (group.Tasks!.length > 1 ? `/${task.Name}` : "");
+
+  const owner = applicationOfJob(name, namespace);
+  const { data: app } = useApplication(base ? owner : null);
+  const note = app && overrideNote(app);
   return (
     <>
       <ul class="crumbs">
         <li>
-          <a href="jobs">Jobs</a>
+          <a href="./">Applications</a>
         </li>
         <li>
-          <a href={jobURL(name, namespace)}>{name}</a>
+          <a href={applicationURL(owner)}>{base?.job.Stack || name}</a>
         </li>
-        <li>{namespace}</li>
       </ul>
       <div class="title">
         <h1>Edit {name}</h1>
+        <NamespaceTag name={namespace} />
         <p>
           Everything else stays as it is. Host names and the environment are under{" "}
-          <a class="underline" href={applicationURL(applicationOfJob(name, namespace), "settings")}>
+          <a class="underline" href={applicationURL(owner, "settings")}>
             Settings
           </a>
           .
@@ -71,10 +80,17 @@ export function ChangePage({ id }: { id: string }) {
       {denied ? <p class="panel empty">Editing {denied}.</p> : error && <ErrorPanel error={error} />}
       {tasks.length > 1 && (
         <div class="deploy-sources">
-          <SelectField label="Task" options={tasks.map((t) => [t.id, t.id])} value={target!.id} set={setChosen} />
+          <SelectField
+            label="Process"
+            options={tasks.map((t) => [t.id, labelOf(t)])}
+            value={target!.id}
+            set={setChosen}
+          />
         </div>
       )}
-      {base && target && !denied && <ChangeForm key={target.id} base={base} group={target.group} task={target.task} />}
+      {base && target && !denied && (
+        <ChangeForm key={target.id} base={base} group={target.group} task={target.task} note={note} />
+      )}
     </>
   );
 }
@@ -86,7 +102,7 @@ interface Change {
   plan: JobPlanAnswer;
 }
 
-function ChangeForm({ base, group, task }: { base: Editable; group: TaskGroup; task: Task }) {
+function ChangeForm({ base, group, task, note }: { base: Editable; group: TaskGroup; task: Task; note?: string }) {
   const { job, limited } = base;
   const [old] = useState(() => valuesOf(job.ID, group, task));
   const form = useForm(old);
@@ -115,8 +131,8 @@ function ChangeForm({ base, group, task }: { base: Editable; group: TaskGroup; t
   return (
     <div class="deploy-layout">
       <form class="stack" onSubmit={submit}>
-        {limited && <p class="dim">The form cannot edit this job's file, so it offers only some settings.</p>}
         <ContainerFields form={form} old={old} tried={tried} namespace={job.Namespace} tls={tls} limited={limited} />
+        {note && <p class="caution">{note}</p>}
         <div class="buttons">
           <button type="submit" class={reviewed ? "btn" : "btn primary"} disabled={busy}>
             Review and plan
@@ -143,7 +159,8 @@ function Review({ job, change }: { job: JobView; change: Change }) {
   const deploy = async () => {
     await checkUnchanged(job);
     await registerChange(job, change.result);
-    navigate(jobURL(job.ID, job.Namespace));
+    const fromApplication = getParam("from") === "application";
+    navigate(fromApplication ? applicationURL(applicationOfJob(job.ID, job.Namespace)) : jobURL(job.ID, job.Namespace));
   };
   return (
     <div ref={box} tabIndex={-1}>

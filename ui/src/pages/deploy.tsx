@@ -43,7 +43,10 @@ export function DeployPage({ initial = "image" }: { id?: string; initial?: strin
         </ul>
         <div class="title">
           <h1>Deploy</h1>
-          <p>in namespace {namespace}. Nothing runs before you have seen the plan.</p>
+          <p>
+            The application starts in namespace {namespace} once you have confirmed the plan. To deploy from Git, run{" "}
+            <code class="mono">drover stack follow</code>.
+          </p>
         </div>
         {denied && <p class="panel empty">Deploying {denied}.</p>}
         {self && !denied && (

@@ -233,6 +233,7 @@ function Remove({ image, jobs }: { image: ImageView; jobs: JobKey[] }) {
   return (
     <Action
       label={force ? "Remove anyway" : "Remove"}
+      danger
       title={`Remove ${titleOf(image)}?`}
       command={`drover image remove${flags({ force })} ${image.Digest}`}
       run={async () => {

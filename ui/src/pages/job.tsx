@@ -171,12 +171,10 @@ function Groups({ job }: { job: JobView }) {
                   {g.Singleton && <span class="dim"> singleton</span>}
                   {g.Ordered && <span class="dim"> ordered</span>}
                 </td>
-                {s?.Sleeping ? (
+                {s?.Sleeping || g.Schedule ? (
                   <>
                     <td class="wide" />
-                    <td class="num">
-                      <Status state="sleeping" />
-                    </td>
+                    <td class="num">{g.Schedule ? "scheduled" : <Status state="sleeping" />}</td>
                   </>
                 ) : (
                   <>
@@ -187,7 +185,7 @@ function Groups({ job }: { job: JobView }) {
                   </>
                 )}
                 <td class="wide num dim">{formatMiB(memory)}</td>
-                <td class="num">{!system && !job.Stop && <Scale job={job} group={g.Name} />}</td>
+                <td class="num">{!system && !job.Stop && !g.Schedule && <Scale job={job} group={g.Name} />}</td>
               </tr>
             );
           })}

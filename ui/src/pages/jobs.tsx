@@ -247,6 +247,7 @@ function BulkActions({ jobs, onDone }: { jobs: JobListItem[]; onDone: () => void
       <b>{jobCount} selected</b>
       <Action
         label="Stop"
+        danger
         capability="submit-job"
         namespace={jobs[0]?.Namespace}
         title={`Stop ${jobCount}?`}

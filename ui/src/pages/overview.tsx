@@ -25,13 +25,15 @@ export function OverviewPage() {
   if (!data || !rows) return error ? <ErrorPanel error={error} /> : null;
 
   const problems = visibleProblems(data);
+  const warnings = (data.Warnings ?? []).filter(inSelectedNamespace);
   return (
     <>
-      <Headline data={data} problems={problems} apps={urgent} total={total} />
+      <Headline data={data} problems={problems} apps={urgent} total={total} warnings={warnings.length} />
       <UpgradeNotice />
       <div class="stack">
-        <Problems data={data} problems={problems} apps={urgent} />
+        <Problems kind="problem" all={rootProblems(problems)} problems={problems} apps={urgent} omitted={data.More} />
         {total === 0 ? <Welcome /> : <ApplicationList rows={rows} />}
+        <Problems kind="warning" all={warnings} problems={problems} apps={urgent} />
         <div class="cols">
           <Capacity data={data} />
           <div class="stack">
@@ -39,9 +41,11 @@ export function OverviewPage() {
             <Peers />
           </div>
         </div>
-        <Panel title="Last hour" note="changes above the line, failures below" end={<a href="events">Events</a>}>
-          <ActivityChart params={{ namespace: namespace.value }} barURL={eventsURL} />
-        </Panel>
+        {total !== 0 && (
+          <Panel title="Last hour" note="changes above the line, failures below" end={<a href="events">Events</a>}>
+            <ActivityChart params={{ namespace: namespace.value }} barURL={eventsURL} />
+          </Panel>
+        )}
       </div>
     </>
   );
@@ -81,35 +85,46 @@ function headline({ problems, apps }: Health, total?: number) {
   return total === 0 ? "No applications yet" : "No problems";
 }
 
-function Headline(p: Health & { total?: number }) {
+const showWarnings = () => document.getElementById("warnings")?.scrollIntoView({ block: "center" });
+
+function Headline(p: Health & { total?: number; warnings: number }) {
   const place = namespace.value === "*" ? `on ${pluralize(p.data.Nodes.Ready, "node")}` : `in ${namespace.value}`;
   return (
     <div class="title headline">
       <h1>{headline(p, p.total)}</h1>
-      {!!p.total && <p>{`${pluralize(p.total, "application")} ${place}`}</p>}
+      {!!p.total && (
+        <p>
+          {`${pluralize(p.total, "application")} ${place}`}
+          {p.warnings > 0 && ", "}
+          {p.warnings > 0 && (
+            <button type="button" class="link" onClick={showWarnings}>
+              {pluralize(p.warnings, "warning")}
+            </button>
+          )}
+        </p>
+      )}
       {p.total !== 0 && <DeployButton />}
     </div>
   );
 }
 
-/** The number of problems and warnings that leaves room for the applications on the first screen. */
+/** The number of problems that leaves room for the applications on the first screen. */
 const maxShown = 3;
 
-function Problems({ data, problems, apps }: Health) {
+interface ProblemsProps extends Omit<Health, "data"> {
+  kind: "problem" | "warning";
+  all: Problem[];
+  omitted?: number; // by the server
+}
+
+function Problems({ kind, all, problems, apps, omitted }: ProblemsProps) {
   const [showAll, setShowAll] = useState(false);
-  const roots = rootProblems(problems);
-  const warnings = (data.Warnings ?? []).filter(inSelectedNamespace);
-  const all = [...roots, ...warnings];
   if (all.length === 0) return null;
 
   const shown = showAll ? all : all.slice(0, maxShown);
-  const hidden = (list: Problem[], noun: string) => {
-    const count = list.filter((p) => !shown.includes(p)).length;
-    return count > 0 ? [pluralize(count, noun)] : [];
-  };
-  const more = [...hidden(roots, "more problem"), ...hidden(warnings, "more warning")];
+  const more = all.length - shown.length;
   return (
-    <section class="panel" aria-label={roots.length > 0 ? "Problems" : "Warnings"}>
+    <section class="panel" id={`${kind}s`} aria-label={kind === "problem" ? "Problems" : "Warnings"}>
       <ul>
         {shown.map((p) => (
           <ProblemItem
@@ -117,17 +132,17 @@ function Problems({ data, problems, apps }: Health) {
             problem={p}
             compact
             apps={apps}
-            warning={warnings.includes(p)}
+            warning={kind === "warning"}
             consequences={problems.filter((x) => x.Cause && x.Cause === p.ID)}
           />
         ))}
-        {data.More && more.length === 0 ? (
-          <li class="summary">{pluralize(data.More, "more problem")} not shown. Resolve these first.</li>
+        {omitted && more === 0 ? (
+          <li class="summary">{pluralize(omitted, "more problem")} not shown. Resolve these first.</li>
         ) : null}
         {all.length > maxShown && (
           <li class="summary">
             <button type="button" class="link" aria-expanded={showAll} onClick={() => setShowAll(!showAll)}>
-              {showAll ? "Show fewer" : `Show ${formatList(more)}`}
+              {showAll ? "Show fewer" : `Show ${pluralize(more, `more ${kind}`)}`}
             </button>
           </li>
         )}

@@ -157,6 +157,7 @@ const MakeLeader = ({ server: s, leader }: { server: ServerHealth; leader: strin
 const Remove = ({ server: s, cluster: c }: { server: ServerHealth; cluster: ClusterHealth }) => (
   <Action
     label="Remove"
+    danger
     capability="node:write"
     title={`Permanently remove ${s.Name}?`}
     command={`drover node remove ${shellQuote(s.Name)}`}

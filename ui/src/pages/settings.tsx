@@ -43,7 +43,7 @@ export function SettingsPage() {
   return (
     <>
       <div class="title">
-        <h1>Settings</h1>
+        <h1>Preferences</h1>
         <p>Saved in this browser</p>
       </div>
       <div class="cols">

@@ -112,6 +112,7 @@ function tokenColumns(own: string, mayRevoke: boolean): Column<ACLTokenView>[] {
   const revoke = actionColumn<ACLTokenView>("116px", (t) => (
     <Action
       label="Revoke"
+      danger
       title={`Revoke the token of ${nameOf(t)}?`}
       command={`drover acl token delete ${t.AccessorID}`}
       run={() => request(`v1/acl/token/${t.AccessorID}`, { method: "DELETE" })}
@@ -142,6 +143,7 @@ const invitationColumns: Column<InvitationView>[] = [
 const revokeInvitation = actionColumn<InvitationView>("116px", (i) => (
   <Action
     label="Revoke"
+    danger
     title={`Revoke the invitation for ${inviteeOf(i)}?`}
     command={`drover invite revoke ${i.ID}`}
     run={() => request(`v1/invitation/${encodeURIComponent(i.ID)}`, { method: "DELETE" })}

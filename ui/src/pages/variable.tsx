@@ -201,6 +201,7 @@ function Delete({ versions, info }: { versions: VariableMetadata[]; info: Variab
   return (
     <Action
       label="Delete"
+      danger
       title={`Delete ${v.Path}?`}
       command={variableCommand("purge", v)}
       run={async () => {

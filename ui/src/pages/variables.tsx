@@ -23,7 +23,8 @@ function VariableName({ variable: v }: { variable: VariableMetadata }) {
         {app ? `Env file of ${app}` : v.Path}
       </a>
       <NarrowNamespace name={v.Namespace} />
-      {app && <small class="wide"> {id}</small>} {v.CurrentEnvFile && <span class="tag">current</span>}
+      {app && <small class="wide"> {id}</small>}{" "}
+      {v.CurrentEnvFile ? <span class="tag">current</span> : app && <small>earlier</small>}
     </>
   );
 }

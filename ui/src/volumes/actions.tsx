@@ -181,6 +181,7 @@ function Delete({ volume: v }: { volume: VolumeView }) {
   return (
     <Action
       label="Delete"
+      danger
       title={`Delete ${v.Name}?`}
       ready={typed === v.Name && isUnused(v)}
       command={command("delete", v)}
@@ -210,6 +211,7 @@ export function SnapshotActions({ volume: v, snapshot: s }: { volume: VolumeView
       </DialogButton>
       <Action
         label="Delete"
+        danger
         title={`Delete snapshot ${s.Name}?`}
         command={command("snapshot delete", v, s.Name)}
         run={() => send(v, "DELETE", "/snapshots", undefined, { snapshot: s.Name, node })}

@@ -27,6 +27,7 @@ export function Restore({ volume: v, snapshot: s }: { volume: VolumeView; snapsh
   return (
     <DialogForm
       submit={inUse ? "Stop, restore and start" : "Restore"}
+      danger
       ready={!inUse || mayStop}
       command={`drover volume restore${options} ${shellQuote(v.Name)} ${shellQuote(s.Name)}`}
       run={run}

@@ -27,7 +27,7 @@ const snapshotColumns = (describe: Describe): Column<VolumeSnapshot>[] => [
       </>
     ),
   },
-  { title: "Kind", class: "wide", width: "150px", cell: describe },
+  { title: "Kind", class: "wide", width: "24%", cell: describe },
   { title: "Nodes", class: "wide", width: "140px", tooltip: nodesOf, cell: nodesOf },
   { title: "Size", class: "wide num", width: "90px", cell: (s) => formatBytes(s.UsedBytes) },
   { title: "Age", class: "wide num", width: "84px", cell: (s) => <Ago at={s.Time} /> },
