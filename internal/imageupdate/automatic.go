@@ -52,12 +52,13 @@ func Due(snap *state.Snapshot, j *state.Job, date int64) []state.NewerImage {
 
 	source := snap.StackSource(j.Namespace, j.Stack)
 	paused := source != nil && source.Paused != ""
-	if paused || stoppedGroup(j) != nil || !healthy(snap, j) || dataOnIneligibleNode(snap, j) {
+	if paused || !healthy(snap, j) || dataOnIneligibleNode(snap, j) {
 		return nil
 	}
 
 	return slices.DeleteFunc(due, func(n state.NewerImage) bool {
-		return unrestorable(snap, j, CheckOf(snap, n).Tag) != ""
+		tag := CheckOf(snap, n).Tag
+		return stoppedGroup(j, tag) != nil || unrestorable(snap, j, tag) != ""
 	})
 }
 
@@ -73,11 +74,20 @@ func healthy(snap *state.Snapshot, j *state.Job) bool {
 	return settled && c.Ready >= c.Wanted
 }
 
-// stoppedGroup returns a group that only a user can start, or nil. A deployment would succeed without trying the newer
-// image there, and so leave no version to return to.
-func stoppedGroup(j *state.Job) *state.TaskGroup {
+// stoppedGroup returns a group with a count of 0 for which the update of a tag waits, or nil. A deployment would
+// succeed without trying the image there, and so leave no version to return to. A group that is declared with 0, such
+// as a tool, may never start, so it holds back only its own image, and only if it has data.
+func stoppedGroup(j *state.Job, tag string) *state.TaskGroup {
 	for i := range j.TaskGroups {
-		if g := &j.TaskGroups[i]; g.Count == 0 && g.Schedule == nil && g.Scaling == nil {
+		g := &j.TaskGroups[i]
+		if g.Count > 0 || g.Schedule != nil || g.Scaling.ScalesToZero() {
+			continue
+		}
+
+		events := j.Scaled[g.Name].Events
+		stoppedByUser := len(events) > 0 && events[0].By == state.ScaledByUser
+		hasTag := slices.ContainsFunc(Pinned(j), func(u Use) bool { return u.Group == g && u.Name == tag })
+		if stoppedByUser || (hasTag && g.KeepsData()) {
 			return g
 		}
 	}
@@ -157,7 +167,7 @@ func Obstacle(snap *state.Snapshot, j *state.Job, date int64) string {
 		if n.Refusal != "" {
 			return sentence.From(fmt.Sprintf("the newer build of image %s was refused: %s", n.Image, n.Refusal))
 		}
-		if g := stoppedGroup(j); g != nil && n.UpdateAt != 0 && n.UpdateAt <= date {
+		if g := stoppedGroup(j, CheckOf(snap, n).Tag); g != nil && n.UpdateAt != 0 && n.UpdateAt <= date {
 			return fmt.Sprintf("Image %s has a newer build, but group %q has a count of 0. Start the group, or remove "+
 				"it.", n.Image, g.Name)
 		}

@@ -67,6 +67,22 @@ func emptyGroup(edit func(*state.TaskGroup)) st.Change {
 	})
 }
 
+// scaledToZero adds an empty group whose count has been changed to 0.
+func scaledToZero(by string) st.Change {
+	return st.All(emptyGroup(func(*state.TaskGroup) {}), func(c *st.Cluster) {
+		c.Job.Scaled = map[string]state.GroupScale{"other": {Events: []state.ScalingEvent{{From: 1, By: by}}}}
+	})
+}
+
+// emptyGroupWithData adds an empty group that has an image and keeps data.
+func emptyGroupWithData(image string, scaling *state.Scaling) st.Change {
+	return emptyGroup(func(g *state.TaskGroup) {
+		g.Tasks = []state.Task{g.Tasks[0]}
+		g.Tasks[0].Config = map[string]any{"image": image + "@" + build("1")}
+		g.EphemeralDisk.Sticky, g.Scaling = true, scaling
+	})
+}
+
 func imageVolume(c *st.Cluster) {
 	c.Alloc.TaskStates = state.MakeTaskStates(map[string]state.TaskState{
 		"main": {State: state.TaskRunning, StartedAt: 1, ImageVolumes: state.ImageVolumesKept},
@@ -119,6 +135,7 @@ func TestNextJob(t *testing.T) {
 		return emptyGroup(func(g *state.TaskGroup) { g.Schedule, g.Update.ImageAge = &state.GroupSchedule{}, age })
 	}
 
+	sleeps := &state.Scaling{Max: 1, Enabled: true, Policy: &state.ScalingPolicy{}}
 	ineligible := movedAnd(func(c *st.Cluster) { c.Node("a").Eligibility = state.NodeIneligible })
 
 	isNext := func(c *st.Cluster) bool { return new(Schedule).NextJob(c.Snapshot(), c.Now) != nil }
@@ -126,7 +143,10 @@ func TestNextJob(t *testing.T) {
 		true: {
 			"due":                     moved(nil),
 			"scheduled group":         scheduled(0),
-			"autoscaled group":        emptyGroup(func(g *state.TaskGroup) { g.Scaling = &state.Scaling{} }),
+			"sleeping group":          emptyGroupWithData(tag, sleeps),
+			"declared with 0":         emptyGroup(func(*state.TaskGroup) {}),
+			"edited to 0":             scaledToZero(state.ScaledByJob),
+			"0 of another image":      emptyGroupWithData("example.com/tool:1", nil),
 			"no data on that node":    st.All(ineligible, st.Stateless),
 			"followed stack":          inStack(""),
 			"a user deploys another":  updating(0, "ann"),
@@ -136,7 +156,9 @@ func TestNextJob(t *testing.T) {
 			"too young":               moved(func(r *state.ImageCheck) { r.Since++ }),
 			"endless wait":            job(func(j *state.Job) { j.TaskGroups[0].Update.ImageAge = math.MaxInt64 }),
 			"another group's wait":    scheduled(2 * time.Hour),
-			"stopped group":           emptyGroup(func(*state.TaskGroup) {}),
+			"stopped group":           scaledToZero(state.ScaledByUser),
+			"0 with data":             emptyGroupWithData(tag, nil),
+			"0 that nothing wakes":    emptyGroupWithData(tag, &state.Scaling{Max: 1}),
 			"last check has failed":   moved(func(r *state.ImageCheck) { r.Error = "down" }),
 			"notify":                  job(func(j *state.Job) { j.TaskGroups[0].Update.NewerImages = "" }),
 			"tried":                   job(func(j *state.Job) { j.TriedImages = []string{tag + "@" + build("2")} }),
@@ -188,12 +210,15 @@ func TestObstacle(t *testing.T) {
 	st.Check(t, nil, func(c *st.Cluster) bool { return Obstacle(c.Snapshot(), c.Job, c.Now) != "" }, st.Cases[bool]{
 		true: {
 			"two days": failingFor(warnAfter), "refused": refused("db"), "VOLUME": movedAnd(imageVolume),
-			"nothing to follow": image(tag), "stopped group": emptyGroup(func(*state.TaskGroup) {}),
+			"nothing to follow": image(tag), "stopped group": scaledToZero(state.ScaledByUser),
 		},
 		false: {
 			"moved": moved(nil), "less than two days": failingFor(warnAfter - 1), "another job": refused("web"),
 			"stopped": job(func(j *state.Job) { j.Stop = true }), "passive": st.All(refused("db"), st.Passive),
-			"stopped group, nothing due": emptyGroup(func(g *state.TaskGroup) { g.Update.ImageAge = 2 * time.Hour }),
+			"declared with 0": emptyGroup(func(*state.TaskGroup) {}),
+			"stopped group, nothing due": st.All(scaledToZero(state.ScaledByUser), func(c *st.Cluster) {
+				c.Job.TaskGroups[1].Update.ImageAge = 2 * time.Hour
+			}),
 		},
 	})
 }
