@@ -177,6 +177,9 @@ func ranSince(snap *state.Snapshot, j, stable *state.Job, key string) bool {
 		case !slices.Contains(snap.VolumeKeysOn(v, v.Group(a.TaskGroup), a.Index, nil), key):
 		case a.JobVersion <= stable.Version,
 			a.CreateIndex < v.JobModifyIndex && state.SameWork(stable, v, a.TaskGroup): // it was updated in place
+			if snap.Live(a) && writesTo(snap, v, v.Group(a.TaskGroup), key) {
+				return true // the newer allocation may have been collected, or may not mount the volume
+			}
 			lastOld = max(lastOld, a.CreateIndex)
 		case firstNew == 0 || a.CreateIndex < firstNew:
 			firstNew = a.CreateIndex

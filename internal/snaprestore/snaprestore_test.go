@@ -27,9 +27,15 @@ func place(c *st.Cluster, index uint64) {
 	a.JobVersion, a.CreateIndex = c.Job.Version, index
 }
 
+// stopFirst stops the allocation of version 0.
+func stopFirst(c *st.Cluster) {
+	c.Alloc.DesiredStatus, c.Alloc.ClientStatus = state.DesiredStop, state.ClientComplete
+}
+
 // returning gives the job the images old, new and old, and cancels the deployment of the second.
 func returning(edit func(second *state.Job)) st.Change {
 	return func(c *st.Cluster) {
+		stopFirst(c)
 		addVersion(c, "old")
 		second := addVersion(c, "new")
 		second.Rollout.Status = state.RolloutCancelled
@@ -59,6 +65,28 @@ func TestRanSince(t *testing.T) {
 	st.Check(t, returning(func(*state.Job) {}), ran, st.Cases[bool]{
 		true:  {"updated in place": func(c *st.Cluster) { place(c, c.Job.JobModifyIndex-1) }},
 		false: {"placed by the current version": func(c *st.Cluster) { place(c, c.Job.JobModifyIndex+1) }},
+	})
+}
+
+// No newer allocation is left to compare with, so only a writer that still runs shows that the snapshot is outdated.
+func TestRanSinceWhileTheOldVersionRuns(t *testing.T) {
+	ran := func(c *st.Cluster) bool {
+		stable := c.Job
+		addVersion(c, "new")
+		return ranSince(c.Snapshot(), c.Job, stable, c.Volume.Key())
+	}
+	st.Check(t, nil, ran, st.Cases[bool]{
+		true: {"writer": st.All()},
+		false: {
+			"stopped": stopFirst,
+			"reader": func(c *st.Cluster) {
+				volumes := c.Job.TaskGroups[0].Volumes
+				for name, v := range volumes {
+					v.ReadOnly = true
+					volumes[name] = v
+				}
+			},
+		},
 	})
 }
 
