@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { startApplications } from "./applications-data.mjs";
 import { auditTab } from "./audit.mjs";
-import { call } from "./cluster.mjs";
+import { call, runJob, waitUntil } from "./cluster.mjs";
 import { browserErrors, newPage } from "./fixtures.mjs";
 import { viewports } from "./screenshots.mjs";
 
@@ -99,14 +99,11 @@ describe("releases", () => {
   });
 
   test("the older release is the current one until a newer one replaces it", async () => {
-    const tooLarge = "    mem_limit: 400g\n    mem_reservation: 400g\n";
-    const apply = (version, extra, flag) => {
-      const web = `  web:\n    image: registry.example.com/acme/docs:${version}\n    restart: always\n${extra}`;
-      cluster.workspace.write({ "notes/compose.yml": `name: notes\nservices:\n${web}` });
-      return cluster.workspace.drover(`apply -f notes --namespace shop ${flag}`.trim());
-    };
-    await apply("1.0", "", "--wait");
-    await apply("1.1", tooLarge, "");
+    const run = (version) =>
+      runJob(cluster.url, "notes", { namespace: "shop", script: { stdout: version }, update: { Canary: 1 } });
+    await run("first");
+    await waitUntil("v0 is deployed", async () => (await get("job/notes/deployment"))?.Status === "successful", 60_000);
+    await run("second");
     await open("notes");
     await page.getByRole("link", { name: /^v1 (has not replaced it|is being deployed)$/ }).waitFor();
     await page.getByText("Release v0").waitFor();
@@ -119,13 +116,12 @@ describe("releases", () => {
     const json = { Code: "no_route", Message: "no such route" };
     await tab.route(/v1\/revert-plan/, (route) => route.fulfill({ status: 501, json }));
     await open("blog", tab);
-    await button(tab, "Roll back…").nth(3).click();
+    const row = tab.locator(".releases > li", { has: tab.getByRole("heading", { name: "v1" }) });
+    await button(row, "Roll back…").click();
     await tab.getByText("There is no preview").waitFor();
-
-    const { Version } = await get("job/blog");
     await button(tab, "Roll back").click();
     await tab.locator("dialog[open]").waitFor({ state: "hidden" });
-    assert.equal((await get("job/blog")).Version, Version + 1);
+    assert.match((await get("job/blog")).TaskGroups[0].Tasks[0].Config.image, /blog:5\.2@/);
   });
 
   test("the running commit follows a rollback, until a sync undoes it", async () => {

@@ -44,8 +44,8 @@ export function DeployPage({ initial = "image" }: { id?: string; initial?: strin
         <div class="title">
           <h1>Deploy</h1>
           <p>
-            The application starts in namespace {namespace} once you have confirmed the plan. To deploy from Git, run{" "}
-            <code class="mono">drover stack follow</code>.
+            The application starts in namespace {namespace} once you have confirmed the plan. To deploy from Git,
+            run <code class="mono">drover stack follow</code>.
           </p>
         </div>
         {denied && <p class="panel empty">Deploying {denied}.</p>}
