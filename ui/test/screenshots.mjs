@@ -125,7 +125,7 @@ const picture = (file, height) => ({ path: manualDir + file, clip: { x: 0, y: 0,
 
 /** The pictures of the manual, by screenshot name. */
 const manual = {
-  applications: picture("ui-overview.png", 890),
+  applications: picture("ui-overview.png", 865),
   application: picture("ui-application.png", 960),
   "rollback-data": picture("ui-rollback.png", 720),
 };
