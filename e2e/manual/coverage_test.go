@@ -33,6 +33,8 @@ var notRun = map[string]string{
 
 	"drover sso ":                     "needs an identity provider; make test-ui has its own",
 	"drover login drover.example.com": "needs an identity provider and a browser; make test-ui runs it",
+	"drover login eu.example.com":     "needs an identity provider; sso_regions_test.go of cmd/drover has its own",
+	"drover login us.example.com":     "needs an identity provider; sso_regions_test.go of cmd/drover has its own",
 
 	"drover agent move-containerd": "needs a host's containerd; TestMoveContainerd of e2e runs it",
 
