@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { startApplications } from "./applications-data.mjs";
 import { auditDialog, auditTab } from "./audit.mjs";
-import { call, waitUntil } from "./cluster.mjs";
+import { call, runJob, waitUntil } from "./cluster.mjs";
 import { newPage } from "./fixtures.mjs";
 import { importSource } from "./source.mjs";
 
@@ -82,7 +82,7 @@ describe("the settings and data of an application", () => {
     await open("shop", "settings");
     await expectText("The next apply overrides");
     await submit("Add host name…", { "Host name": "blog.example.com" });
-    await dialog().getByRole("alert").waitFor();
+    await dialog().getByRole("alert").getByText(/of job "blog"\. Remove it there/).waitFor();
     await dialog().getByText("The next apply overrides").waitFor();
     assert.deepEqual(await auditTab(page, "application-host"), []);
 
@@ -95,6 +95,21 @@ describe("the settings and data of an application", () => {
     const web = (await get("job/shop")).TaskGroups.find((g) => g.Name === "web");
     assert.deepEqual(web.Services.flatMap((s) => s.Ingress?.Hosts ?? []), ["store.example.com"]);
     assert.deepEqual(await allocations(), running);
+  });
+
+  test("removing a host name warns about replacing the replicas if a health check sends one", async () => {
+    const service = {
+      Name: "notes",
+      Ingress: { Hosts: ["notes.example.com", "memo.example.com"], TLS: "off" },
+      Checks: [{ Type: "http", Path: "/", Interval: 10e9, Timeout: 2e9, Header: { Host: ["notes.example.com"] } }],
+    };
+    await runJob(cluster.url, "notes", { namespace: "shop", service, count: 0 });
+
+    for (const [name, text] of Object.entries({ notes: "the replicas are replaced", blog: "Nothing restarts" })) {
+      await open(name, "settings");
+      await page.getByRole("button", { name: `Remove… ${name}.example.com` }).click();
+      await dialog().getByText(text).waitFor();
+    }
   });
 
   test("secrets and plain values change one at a time", async () => {

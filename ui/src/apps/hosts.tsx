@@ -14,6 +14,7 @@ interface Route {
   host?: string;
   redirectsTo?: string;
   port?: string;
+  checkSendsHost: boolean; // a health check of the process has a Host header
 }
 
 function hostsOf(s: Service) {
@@ -23,8 +24,10 @@ function hostsOf(s: Service) {
 }
 
 function routesOf(job: JobView, g: TaskGroup): Route[] {
-  const base = { job, group: g.Name, process: processName(job, g) };
   const services = [g, ...(g.Tasks ?? [])].flatMap((owner) => owner.Services ?? []);
+  const headers = services.flatMap((s) => s.Checks ?? []).flatMap((check) => Object.keys(check.Header ?? {}));
+  const checkSendsHost = headers.some((name) => name.toLowerCase() === "host");
+  const base = { job, group: g.Name, process: processName(job, g), checkSendsHost };
   const routes = [
     ...[...new Set(services.flatMap(hostsOf))].map((host) => ({ ...base, host })),
     ...services.flatMap(({ Ingress: i }) =>
@@ -40,11 +43,9 @@ function routesOf(job: JobView, g: TaskGroup): Route[] {
 
 const keyOf = (r: Route) => JSON.stringify([r.job.ID, r.group, r.host, r.port]);
 
-/** The health check of `drover deploy` sends a host name, and a changed check replaces the replicas. */
-const restartNote = ({ app }: Settings, mayChangeCheck: boolean) =>
-  mayChangeCheck && app.Origin === "deploy"
-    ? "If the health check has to send another name, the replicas are replaced."
-    : "Nothing restarts.";
+/** A health check's Host header follows the host names, and a changed check replaces the replicas. */
+const restartNote = (mayChangeCheck: boolean) =>
+  mayChangeCheck ? "If the health check has to send another name, the replicas are replaced." : "Nothing restarts.";
 
 export function Hosts(settings: Settings) {
   const routes = settings.jobs.flatMap((job) => (job.TaskGroups ?? []).flatMap((g) => routesOf(job, g)));
@@ -67,7 +68,7 @@ export function Hosts(settings: Settings) {
                 subject={r.host}
                 summary={`Remove ${r.host}`}
                 command={deployCommand(settings.app, r.redirectsTo ? "remove-redirect" : "remove-host", r.host!)}
-                effect={`${r.process} gets no more requests for this name. ${restartNote(settings, !r.redirectsTo)}`}
+                effect={`${r.process} gets no more requests for this name. ${restartNote(r.checkSendsHost)}`}
                 run={() => changeSetting(r.job, { Group: r.group, RemoveHost: r.host })}
               />
             </span>
@@ -96,7 +97,7 @@ function AddHost({ settings, targets }: { settings: Settings; targets: Route[] }
       command={deployCommand(settings.app, "host", host || "NAME")}
       ready={host !== ""}
       onOpen={reset}
-      effect={restartNote(settings, !to.host)}
+      effect={restartNote(!to.host && settings.app.Origin === "deploy")}
       run={() => changeSetting(to.job, { Group: to.group, AddHost: host, Like: to.host, Port: to.port })}
     >
       <TextField label="Host name" hint="Point its DNS record at any node." {...bind("host")} />

@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api";
 import { refresh } from "../live";
 import { useMissingPermission } from "../auth";
-import { inRegion } from "../format";
+import { capitalize, inRegion } from "../format";
 
 /** Names a namespace, because applications in several may have the same name. */
 export const NamespaceTag = ({ name = "" }: { name?: string }) =>
@@ -96,7 +96,7 @@ export function Action(p: {
             <div class="dialog-footer">
               {error && (
                 <p role="alert" class="failed">
-                  {error.message}. {error.next}
+                  {error.message}. {capitalize(error.next)}
                 </p>
               )}
               <div class="buttons">
