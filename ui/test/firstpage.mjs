@@ -118,10 +118,15 @@ describe("the first page", () => {
     await list(developer).getByText("The servers need an upgrade.").waitFor();
     await developer.getByRole("heading", { name: /^payments/ }).waitFor();
 
-    await developer.route(/v1\/application\//, (route) => route.fulfill({ status: 501, json }));
-    await visit(developer, "applications/blog@shop");
-    await developer.getByRole("link", { name: "its jobs" }).click();
-    await developer.locator("a.name", { hasText: "blog" }).waitFor();
+    cluster.workspace.write({ "mailer.hcl": 'job "mailer" {\n task "t" {\n  driver = "fake"\n }\n}' });
+    await cluster.workspace.drover("apply -f mailer.hcl --stack newsletter --namespace shop");
+    await developer.route(/v1\/(application|releases)\//, (route) => route.fulfill({ status: 501, json }));
+    for (const [name, job] of Object.entries({ blog: "blog", newsletter: "mailer" })) {
+      await visit(developer, `applications/${name}@shop`);
+      await developer.getByRole("link", { name: "its jobs" }).click();
+      await developer.locator("a.name", { hasText: job }).click();
+      await developer.getByText("Cannot list the releases").waitFor();
+    }
   });
 
   test("stays quick and searchable with 500 applications", async (t) => {

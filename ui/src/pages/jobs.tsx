@@ -42,7 +42,7 @@ function filter(parent?: string): string {
   const search = filterString(getParam("search"));
   const byStatus = states[getParam("state")]?.map((s) => `Standing == ${s}`).join(" or ");
   return [
-    getParam("search") && `(ID contains ${search} or Name contains ${search})`,
+    getParam("search") && `(ID contains ${search} or Name contains ${search} or Stack == ${search})`,
     byStatus && `(${byStatus})`,
     parent && `ParentID == ${filterString(parent)}`,
     grouped && 'ParentID == ""',
