@@ -111,8 +111,15 @@ describe("the page of an application", () => {
 
   test("an update shows both digests and deploys the newer one", async () => {
     const [{ Digest, Newest }] = (await job("blog")).NewerImages;
+    await tab.route(
+      /v1\/jobs\/update\?/,
+      async (r) => r.fulfill({ json: { ...(await (await r.fetch()).json()), Warnings: ["a risk"] } }),
+      { times: 1 },
+    );
     await open("blog");
     await button("Update image…").click();
+    const risk = await dialog().getByText("a risk").boundingBox();
+    assert.ok(risk.y < (await dialog().locator("del").boundingBox()).y, "warnings come first");
     assert.equal(await dialog().locator("del").innerText(), Digest.slice(7, 19));
     assert.equal(await dialog().locator("ins").innerText(), Newest.slice(7, 19));
     await dialog().getByText("blog is unavailable while it is replaced.").waitFor();

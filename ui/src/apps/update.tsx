@@ -85,6 +85,11 @@ function Preview({ update: { ID, job, plan, error } }: { update: JobUpdate }) {
   return (
     <>
       <Downtime names={(plan.Groups ?? []).filter((g) => g.Downtime).map((g) => nameOf(g.TaskGroup))} />
+      {[...unplaced, ...(plan.Warnings ?? [])].map((text) => (
+        <p key={text} class="loss">
+          {capitalize(text)}
+        </p>
+      ))}
       <ul class="diff">
         {plan.Pins.map((pin) => {
           const task = job?.TaskGroups?.find((g) => g.Name === pin.TaskGroup)?.Tasks?.find((t) => t.Name === pin.Task);
@@ -99,11 +104,6 @@ function Preview({ update: { ID, job, plan, error } }: { update: JobUpdate }) {
           );
         })}
       </ul>
-      {[...unplaced, ...(plan.Warnings ?? [])].map((text) => (
-        <p key={text} class="loss">
-          {capitalize(text)}
-        </p>
-      ))}
       {steps.length > 0 && (
         <details>
           <summary>Details</summary>
