@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { cluster, open, page, expectText } from "./fixtures.mjs";
 import { call, runJob, submit, waitUntil } from "./cluster.mjs";
+import { viewports } from "./screenshots.mjs";
 
 const dialog = () => page.locator("dialog[open]");
 const press = (name) => dialog().getByRole("button", { name, exact: true }).click();
@@ -54,6 +55,12 @@ test("a deployment shows its progress, waits for its canaries to be promoted, an
   await open("jobs/rolling@default");
   await expectText("The canaries are healthy and are waiting for promotion.");
   await expectText("version 1", "section[aria-label='Deployment']");
+
+  await page.setViewportSize(viewports[390]);
+  const { width } = await page.locator("section[aria-label='Deployment'] td").first().boundingBox();
+  await page.setViewportSize(viewports[1440]);
+  assert.ok(width > 100, `a phone has ${width} px for the group's name`);
+
   await page.getByRole("button", { name: "Pause…" }).click();
   await press("Pause");
   await expectText("version 1, paused");

@@ -34,10 +34,10 @@ export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; a
     <Panel title={`Deployment${p.of}`} note={`version ${d.JobVersion}${verdict.Code === "paused" ? ", paused" : ""}`}>
       <table>
         <colgroup>
-          <col style={{ width: "22%" }} />
+          <col style={{ width: "30%" }} />
           <col />
           <col style={{ width: ratioWidth(groups.map(([, g]) => g.DesiredTotal)) }} />
-          <col style={{ width: "80px" }} />
+          <col class="wide" style={{ width: "80px" }} />
           <col class="wide" style={{ width: "110px" }} />
         </colgroup>
         <thead>
@@ -47,7 +47,7 @@ export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; a
             <th scope="col" class="num">
               Healthy
             </th>
-            <th scope="col" class="num">
+            <th scope="col" class="wide num">
               Previous
             </th>
             <th scope="col" class="wide num" title="The deployment fails if it makes no progress by this time">
@@ -77,7 +77,7 @@ export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; a
               <td class="num">
                 {formatCount(g.HealthyAllocs)} of {formatCount(g.DesiredTotal)}
               </td>
-              <td class="num">{formatCount(previousCount(name))}</td>
+              <td class="wide num">{formatCount(previousCount(name))}</td>
               <td class="wide num dim">
                 {g.RequireProgressBy ? `in ${formatDuration(g.RequireProgressBy / 1e6 - now.value)}` : ""}
               </td>
