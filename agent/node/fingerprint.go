@@ -72,6 +72,10 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	switch {
 	case c.cfg.Simulated != nil:
 		node.MTU = netsync.DefaultMTU
+		// A simulated container driver can also stand for the pod network's encryption.
+		if pods, ok := c.cfg.Simulated["containerd"].(interface{ NetKey() string }); ok {
+			node.NetKey = pods.NetKey()
+		}
 	case c.pods != nil: // nil during the first fingerprint
 		c.pods.Describe(node)
 		c.describeFloatingIP(node)

@@ -125,7 +125,7 @@ const picture = (file, height) => ({ path: manualDir + file, clip: { x: 0, y: 0,
 
 /** The pictures of the manual, by screenshot name. */
 const manual = {
-  applications: picture("ui-overview.png", 865),
+  applications: picture("ui-overview.png", 715),
   application: picture("ui-application.png", 960),
   "rollback-data": picture("ui-rollback.png", 720),
 };
@@ -183,11 +183,19 @@ async function captureJobs(browser, options) {
   }
 }
 
+/** Schedules backups to a directory and takes the first, without which the first page has a warning. */
+async function backUp({ dir, drover }) {
+  mkdirSync(`${dir}/backups`);
+  await drover(`backup configure ${dir}/backups`);
+  await drover("backup create");
+}
+
 async function captureApplications(browser, options) {
   const cluster = await startApplications([]);
   try {
     for (const [applications, pages] of stages) {
       await cluster.seed(applications);
+      if (applications === healthy) await backUp(cluster.workspace);
       await captureAll(browser, cluster.url, options.developer ? cluster.developer : undefined, pages, options);
     }
   } finally {

@@ -58,6 +58,7 @@ export async function openWorkspace(url, host = "127.0.0.1") {
   }
 
   return {
+    dir,
     write,
     repository: `http://${host}:${server.address().port}/infra`,
 
