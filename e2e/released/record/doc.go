@@ -5,8 +5,8 @@
 //
 // It works on temporary copies of the commit, in two steps:
 //
-//  1. It runs the tests of state and the stories of sched, and captures the commands that they apply. With -tests, the
-//     tests are those of a later commit, which has more of them.
+//  1. It runs the tests of state, the stories of sched and the tests of snapshots, and captures the commands that they
+//     apply. With -tests, the tests are those of a later commit, which has more of them.
 //  2. It builds the program in choose with the release's state machine, in which every condition reports to package
 //     probe. That program adds testdata/scenarios.txt, selects a small set of logs and records their results.
 //

@@ -29,7 +29,9 @@ var sources = []struct {
 	limit    int // entries from each test function
 }{
 	{"state", "^Test", 500},
-	{"sched", "^TestStories$", 20_000},
+	{"sched", "^TestStories$|Snapshot", 20_000},
+	{"sched/internal/histories", "^TestShortHistories$/^snapshots$", 20_000},
+	{"api/server", "^TestRevertData", 5_000},
 }
 
 func main() {
@@ -84,13 +86,14 @@ func capture(commit, dir string) (files []string, err error) {
 	}
 
 	for _, source := range sources {
-		file := filepath.Join(dir, source.dir+".json")
+		name := filepath.Base(source.dir)
+		file := filepath.Join(dir, name+".json")
 		files = append(files, file)
 		if _, err := os.Stat(file); err == nil {
 			continue
 		}
 
-		binary := filepath.Join(dir, source.dir+".test")
+		binary := filepath.Join(dir, name+".test")
 		build := command(tree, "go", "test", "-c", "-vet=off", unoptimized, "-o", binary, "./"+source.dir)
 		if err := build.Run(); err != nil {
 			return nil, fmt.Errorf("build the tests of %s: %w", source.dir, err)
