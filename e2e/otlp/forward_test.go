@@ -50,7 +50,7 @@ func TestForwarding(t *testing.T) {
 	a.await("connection refused", "health")
 	a.stop(syscall.SIGKILL)
 	a.start()
-	c.start(t)
+	stopCollector = c.start(t)
 
 	var numbers []string
 	for i := range 50000 {
@@ -65,8 +65,11 @@ func TestForwarding(t *testing.T) {
 
 	t.Log("a service can be the destination, and gets the last line of a purged job")
 	a.forwardTo(c, serviceHost, token)
-	a.runScript("otel", "sleep 120", "network {", `port "http" { static = `+c.port+" }", "}",
+	stopCollector() // a task does not start while another program has its port
+	a.runScript("otel", "echo started; sleep 120", "network {", `port "http" { static = `+c.port+" }", "}",
 		"service {", `name = "otel"`, `port = "http"`, "}")
+	a.await("started", "logs", "otel")
+	c.start(t)
 	a.runScript("purged", "trap 'echo bye; exit' INT TERM; echo hello; sleep 120 & wait")
 	c.expect(t, "purged", "hello")
 	a.run("", "job", "stop", "--purge", "purged")
