@@ -88,10 +88,9 @@ func (s *sequence) allowances(r revision, docker, drover observations) map[strin
 		for asker := range own.containers {
 			reaches := asker + " reaches as "
 			for name, owners := range own.names {
-				allowed[reaches+name] = difference{strings.Join(owners, ":8080, ") + ":8080",
-					"first of these: 1. A service of its own project, on any of the project's networks"}
+				allowed[reaches+name] = difference{strings.Join(owners, ":8080, ") + ":8080", ownProjectFirst}
 				if generated := own.project + "-" + name + "-1"; own.names[generated] == nil {
-					allowed[reaches+generated] = difference{allowed[reaches+name].value, "JOB-ALIAS-1 is the first"}
+					allowed[reaches+generated] = difference{allowed[reaches+name].value, generatedAlias}
 				}
 			}
 
@@ -100,15 +99,14 @@ func (s *sequence) allowances(r revision, docker, drover observations) map[strin
 				name := strings.Replace(service, "/", "-", 1) + "-1"
 				visible := own.containers[service] != "" || docker[reaches+container] != ""
 				if visible && name != container {
-					allowed[reaches+name] = difference{service + ":8080", "and `PROJECT-SERVICE-1` for the first"}
+					allowed[reaches+name] = difference{service + ":8080", generatedName}
 				}
 			}
 		}
 	}
 
 	if slices.Contains([]string{"network", "alias", "container_name"}, r.kind) {
-		allowed[r.project+"/"+r.service+" starts"] = difference{"",
-			"Unlike on Docker, a change of `networks`, `aliases` or `container_name` restarts nothing"}
+		allowed[r.project+"/"+r.service+" starts"] = difference{"", namesRestartNothing}
 	}
 
 	// An allowance applies only where the platforms differ.

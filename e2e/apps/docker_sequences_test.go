@@ -69,23 +69,17 @@ func TestDockerSequences(t *testing.T) {
 
 func newComposeLab(t *testing.T) *composeLab {
 	t.Helper()
+	manual := readReasons(t)
 	c := startCluster(t, 1, 2, func(n *testbed.Node) error { return startResolver(t, n) })
 	listener, err := net.Listen("tcp", c.Wire.HostIP().String()+":0")
 	must(t, err)
 	t.Cleanup(func() { must(t, listener.Close()) })
 
 	// Docker's default pools have room for only 30 networks.
-	lab := &composeLab{cluster: c, image: observerImage(t, listener.Addr().String()),
+	lab := &composeLab{cluster: c, manual: manual, image: observerImage(t, listener.Addr().String()),
 		engine: startEngine(t, c, "--dns", c.via.IP.String(), "--default-address-pool", "base=172.20.0.0/16,size=24")}
 	lab.onDocker.node = lab.engine.ip
 	go acceptObservers(listener, &lab.onDocker, &lab.onDrover) // ends when the listener is closed
-
-	for _, page := range []string{"migrate/compose-data", "migrate/compose-networks", "migrate/compose-updates",
-		"reference/job-file"} {
-		text, err := os.ReadFile("../../docs/" + page + ".md")
-		must(t, err)
-		lab.manual += strings.Join(strings.Fields(string(text)), " ")
-	}
 	return lab
 }
 
@@ -200,25 +194,16 @@ func (s *sequence) dockerCommands(r revision) string {
 
 	commands += "docker-compose up --detach" + when(r.pull, " --pull always")
 	if r.kind == "mounted file" && strings.HasPrefix(r.do, "change") {
-		s.requireSentence("the service restarts with the new version when you edit one and apply again")
-		commands += "\ndocker-compose restart " + r.service
+		commands += "\ndocker-compose restart " + r.service // see editedFileRestarts
 	}
 
-	// Docker would remember the build of a tag that no service uses any more.
+	// Docker would remember the build of a tag that no service uses any more; see changedTagResolves.
 	for tag := range old.builds {
 		if _, used := r.builds[tag]; !used {
-			s.requireSentence("The build changes in these cases: - You change the image's name or tag.")
 			commands += "\ndocker rmi " + s.cluster.registry.Addr() + "/app:" + tag
 		}
 	}
 	return commands
-}
-
-// requireSentence ties an allowance to the sentence of the manual that gives its reason.
-func (s *sequence) requireSentence(sentence string) {
-	if !strings.Contains(s.manual, sentence) {
-		s.t.Fatalf("the test allows a difference, but the manual does not say %q", sentence)
-	}
 }
 
 // push moves a tag to a build, which its containers have in the variable APP_IMAGE.
