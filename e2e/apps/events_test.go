@@ -22,8 +22,8 @@ const proxyImage = "nginx:1.27"
 
 func (s *scenario) servers() []*testbed.Node { return s.Except(s.via) }
 
-func (s *scenario) runAgain(ctx context.Context, a *application) error {
-	_, err := s.shell(ctx, a.dir, a.commands[len(a.commands)-1])
+func (s *scenario) runAgain(ctx context.Context, a *application, flags string) error {
+	_, err := s.shell(ctx, a.dir, a.commands[len(a.commands)-1]+flags)
 	return err
 }
 
@@ -46,7 +46,8 @@ func (s *scenario) update(t *testing.T) {
 	}
 
 	s.each(t, func(ctx context.Context, a *application) error {
-		if err := s.runAgain(ctx, a); err != nil {
+		// As on Docker, a Compose service keeps its build until it is pulled.
+		if err := s.runAgain(ctx, a, when(a.file == "compose.yml", " --pull")); err != nil {
 			return err
 		}
 		return s.checkUpdated(ctx, a)
@@ -208,7 +209,7 @@ func (s *scenario) deleteAndRun(t *testing.T) {
 		}
 
 		a.writes.reported(time.Now()) // a deleted job is not a problem
-		return s.runAgain(ctx, a)
+		return s.runAgain(ctx, a, "")
 	})
 	s.verify(t, "new run", false)
 }
