@@ -155,3 +155,23 @@ func (g *groupDiff) markStranded(d *jobDiff) {
 		s.stranded = true
 	}
 }
+
+// confirmStranded removes all marks if a marked slot waits for something other than capacity in this pass. markStranded
+// relies on the job's blocked count, which includes the replacements that the budget allows. If that count decided the
+// budget in turn, it could change in every pass.
+func (g *groupDiff) confirmStranded() {
+	confirmed := 0
+	for _, r := range g.unplaced() {
+		if r.stranded {
+			confirmed++
+		}
+	}
+	if confirmed == g.stranded {
+		return
+	}
+
+	g.stranded = 0
+	for i := range g.slots {
+		g.slots[i].stranded = false
+	}
+}

@@ -69,13 +69,6 @@ func (p *pass) placeFallbacks(out *outcome, g *groupOutcome) bool {
 
 // recountEmptySlots corrects the budget by the result of placing the empty slots.
 func (g *groupOutcome) recountEmptySlots() {
-	for _, r := range g.unplaced() {
-		if r.first && !r.stranded && len(g.predecessors) == 0 { // a slot that was never placed does not use the budget
-			g.unavailable--
-			g.unready--
-		}
-	}
-
 	for _, r := range g.placed {
 		if !r.stranded {
 			continue
@@ -83,6 +76,15 @@ func (g *groupOutcome) recountEmptySlots() {
 		g.stranded--
 		if r.spec == g.spec {
 			g.inFlight++
+		}
+	}
+	g.confirmStranded()
+
+	for _, r := range g.unplaced() {
+		isStranded := r.stranded && g.stranded > 0
+		if r.first && !isStranded && len(g.predecessors) == 0 { // a slot that was never placed does not use the budget
+			g.unavailable--
+			g.unready--
 		}
 	}
 }
