@@ -113,6 +113,31 @@ func (g *groupDiff) neededSurplus(d *jobDiff, surplus []*state.Alloc) []*state.A
 	return surplus
 }
 
+// dependsOnCanary reports whether too few other allocations work as well as a slot's canary to let it move. A slot has
+// only one canary, so its replacement cannot start first.
+func (g *groupDiff) dependsOnCanary(d *jobDiff, own *slot) bool {
+	c := own.canary
+	replaces := func(a *state.Alloc) bool { return d.readinessOf(a) >= d.readinessOf(c) }
+	if !d.needsBudget(c) || c.MustMigrate() || slices.ContainsFunc(own.live, replaces) {
+		return false
+	}
+
+	stays := func(a *state.Alloc) bool {
+		return a != nil && d.runsVersion(a, d.job) && !d.migrationReason(a, g.spec).stops()
+	}
+	uncovered := 0
+	for i := range g.slots {
+		s := &g.slots[i]
+		hasCanary := stays(s.canary) && replaces(s.canary)
+		if !hasCanary && !slices.ContainsFunc(s.live, replaces) {
+			uncovered++
+		}
+	}
+
+	_, _, limit := g.limits(&replacement{slot: own, old: c, to: g.spec})
+	return uncovered > limit || uncovered == len(g.slots)
+}
+
 // isShrinking reports whether an allocation beyond the count is about to free its resources.
 func (g *groupOutcome) isShrinking() bool { return g.surplus > len(g.spare) }
 

@@ -174,7 +174,7 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 }
 
 // keepsCanary reports whether a slot's canary stays, and otherwise stops it. One that must move stays until its
-// replacement can start.
+// replacement can start, and while the group depends on it.
 func (g *groupDiff) keepsCanary(d *jobDiff, s *slot, isDesired bool) bool {
 	c, reason := s.canary, because("no longer a canary")
 	isCurrent := isDesired && d.runsVersion(c, d.job)
@@ -184,6 +184,8 @@ func (g *groupDiff) keepsCanary(d *jobDiff, s *slot, isDesired bool) bool {
 
 	switch {
 	case isCurrent && (!reason.stops() || d.unreachable[c]):
+	case isCurrent && g.dependsOnCanary(d, s):
+		g.awaitSuccessor(c, reason, "other allocations are healthy or it is promoted")
 	case isCurrent && !g.waits.has(waitToRun):
 		g.requests = append(g.requests, request{
 			index: s.index, spec: g.spec, canary: true, kind: requestOutdated, stop: c, description: reason,
