@@ -27,7 +27,7 @@ func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	only := f.String("only", "", "run only this part: start, idle or memory")
 	tasks := f.Int("tasks", 50, "number of raw_exec tasks whose memory is measured")
 	idleContainers := f.Int("idle-containers", 100, "number of containers with which the idle CPU usage is measured")
-	compare := addBaselineFlag(f, released.Level5)
+	compare := addBaselineFlag(f, released.Level6)
 	nomad := f.String("nomad", "", "path of a nomad binary whose memory to measure as well")
 	return func(ctx context.Context) error {
 		known := slices.Contains([]string{"", "start", "idle", "memory"}, *only)

@@ -31,7 +31,7 @@ type idleBench struct {
 func (m *idleBench) run(ctx context.Context, compare bool) (err error) {
 	binaries := []string{m.drover}
 	if compare {
-		baseline, err := m.releasedBinary(ctx, released.Level5)
+		baseline, err := m.releasedBinary(ctx, released.Level6)
 		if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func (m *idleBench) withClusters(ctx context.Context, binaries []string) error {
 // measure records the CPU usage of the agents with a number of containers.
 func (m *idleBench) measure(ctx context.Context, containers int) error {
 	name := fmt.Sprintf("idle-cpu-%d-containers", containers)
-	names := []string{name, name + "-" + released.Level5}
+	names := []string{name, name + "-" + released.Level6}
 	var results []*result
 	var pids []int
 	for i, c := range m.clusters {

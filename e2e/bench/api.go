@@ -45,7 +45,7 @@ func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	l := &apiBench{bench: b}
 	f.IntVar(&l.clients, "clients", 64, "number of concurrent clients")
 	f.DurationVar(&l.duration, "for", 10*time.Second, "duration of each run")
-	compare := addBaselineFlag(f, released.Level5)
+	compare := addBaselineFlag(f, released.Level6)
 	nomad := f.String("nomad", "", "path of a nomad binary to compare with")
 	return func(ctx context.Context) (err error) {
 		if l.clients < 1 || l.duration < time.Second {
@@ -53,7 +53,7 @@ func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		}
 		release := ""
 		if *compare {
-			if release, err = b.releasedBinary(ctx, released.Level5); err != nil {
+			if release, err = b.releasedBinary(ctx, released.Level6); err != nil {
 				return err
 			}
 		}
@@ -82,7 +82,7 @@ func (l *apiBench) measure(ctx context.Context, release, nomad string) error {
 		defer l.newRatio("nomad-ratio", nomadAPI, peer, atLeast, minNomadRatio)
 	}
 	if release != "" {
-		addBinary(release, "-"+released.Level5)
+		addBinary(release, "-"+released.Level6)
 	}
 
 	for range l.runs {

@@ -34,7 +34,7 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	f.IntVar(&m.count, "count", 1000, "number of allocations per job")
 	f.StringVar(&m.shape, "shape", "constraint", "placement rule of the jobs: "+strings.Join(fleet.Shapes(), ", "))
 	f.BoolVar(&m.killLeader, "kill-leader", false, "kill the leader halfway through and restart it")
-	compare := addBaselineFlag(f, released.Level5)
+	compare := addBaselineFlag(f, released.Level6)
 	secure := f.Bool("secure", true, "use a secure cluster, with mutual TLS between nodes and servers")
 	return func(ctx context.Context) error {
 		if min(m.nodes, m.jobs, m.count) < 1 {
@@ -52,15 +52,15 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if err != nil || !*compare || m.killLeader {
 			return err
 		}
-		binary, err := b.releasedBinary(ctx, released.Level5)
+		binary, err := b.releasedBinary(ctx, released.Level6)
 		if err != nil {
 			return err
 		}
 		return b.withClusterOf(ctx, fleet.Options{Drover: binary, Open: !*secure}, plan, func(c *cluster) error {
 			m.cluster = c
-			baseline := b.newResult("running-"+released.Level5, "s")
+			baseline := b.newResult("running-"+released.Level6, "s")
 			if err := m.place(ctx, baseline); err != nil {
-				return fmt.Errorf("release %s: %w", released.Level5, err)
+				return fmt.Errorf("release %s: %w", released.Level6, err)
 			}
 			b.newRatio("running-ratio", running, baseline, atMost, maxBaselineRatio)
 			return nil

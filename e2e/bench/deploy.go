@@ -62,7 +62,7 @@ func deployFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	d := &deployBench{bench: b}
 	f.IntVar(&d.count, "count", 20, "number of containers in the rolling update")
 	f.BoolVar(&d.verbose, "verbose", false, "print the output of every deployment")
-	baseline := addBaselineFlag(f, released.Level5)
+	baseline := addBaselineFlag(f, released.Level6)
 	onlyRegistry := f.Bool("only-registry", false, "measure only the deployments from a registry")
 	onlyEdit := f.Bool("only-edit", false, "measure only the deployment of a changed line")
 	peers := f.String("peers", "bin/peers/bin", "directory with Docker's programs and docker-compose")

@@ -33,11 +33,11 @@ func (b *bench) measureRegistry(ctx context.Context, baseline bool) error {
 		return err
 	}
 
-	binary, err := b.releasedBinary(ctx, released.Level5)
+	binary, err := b.releasedBinary(ctx, released.Level6)
 	if err != nil {
 		return err
 	}
-	return b.measureRegistryWith(ctx, binary, ", "+released.Level5, "")
+	return b.measureRegistryWith(ctx, binary, ", "+released.Level6, "")
 }
 
 func (b *bench) measureRegistryWith(ctx context.Context, binary, label, direction string) error {

@@ -67,11 +67,11 @@ type powerCut struct {
 func failoverFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	m := &failoverBench{bench: b, rand: rand.New(rand.NewPCG(1, 1))}
 	b.addRunsFlag(f)
-	compare := addBaselineFlag(f, released.Level5)
+	compare := addBaselineFlag(f, released.Level6)
 	return func(ctx context.Context) (err error) {
 		baseline := ""
 		if *compare {
-			if baseline, err = b.releasedBinary(ctx, released.Level5); err != nil {
+			if baseline, err = b.releasedBinary(ctx, released.Level6); err != nil {
 				return err
 			}
 		}
@@ -79,7 +79,7 @@ func failoverFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		for _, victim := range []string{"worker", "leader"} {
 			err = m.measure(ctx, victim, b.drover, "")
 			if err == nil && *compare {
-				err = m.measure(ctx, victim, baseline, "-"+released.Level5)
+				err = m.measure(ctx, victim, baseline, "-"+released.Level6)
 			}
 			if err != nil {
 				return fmt.Errorf("cut the power of the %s: %w", victim, err)

@@ -45,7 +45,7 @@ func (u *releaseUpgrade) describe(name string, servers, clients int) drill {
 	house := testbed.SiteOptions{Name: "house", Kind: testbed.Home, Machines: []string{last}}
 	return drill{
 		name: name, driver: testbed.DriverContainerd, servers: servers, clients: clients,
-		released: released.Level5, ownBinaries: true, sites: []testbed.SiteOptions{house},
+		released: released.Level6, ownBinaries: true, sites: []testbed.SiteOptions{house},
 		lane: exclusiveLane, once: true, runTime: 5 * time.Minute, minAcked: 10_000,
 		config:  "region = \"eu\"\n" + postgres.AgentConfig(3072),
 		prepare: inOrder(prepareWrites, u.prepare), run: u.run, finish: u.countWrites,
@@ -70,9 +70,9 @@ func (u *releaseUpgrade) runStages(ctx context.Context) error {
 		name  string
 		steps []step
 	}{
-		{"release", []step{u.addRecord("released"), u.verify(5)}},
-		{"upgrade", []step{u.upgrade, u.useCLI(u.next), u.addRecord("upgraded"), u.verify(5)}},
-		{"rollback", []step{u.rollBack, u.useCLI(u.original), u.verify(5), u.restore(1)}},
+		{"release", []step{u.addRecord("released"), u.verify(6)}},
+		{"upgrade", []step{u.upgrade, u.useCLI(u.next), u.addRecord("upgraded"), u.verify(6)}},
+		{"rollback", []step{u.rollBack, u.useCLI(u.original), u.verify(6), u.restore(1)}},
 		{"second upgrade", []step{u.upgrade, u.useCLI(u.next)}},
 		{"finalize", []step{u.finalize, u.addRecord("finalized"), u.verify(state.MaxLevel), u.restore(0)}},
 		{"unchanged jobs", []step{u.submitJobs, wait(afterUpgrade)}},
@@ -263,14 +263,8 @@ func (u *releaseUpgrade) restore(index int) step {
 	}
 }
 
-// applyCompose converts the Compose file again, which restarts its service, as the upgrade steps announce.
+// applyCompose converts the unchanged Compose file again, which must not restart its service.
 func (u *releaseUpgrade) applyCompose(ctx context.Context) error {
-	allocs, err := allocations(ctx, u.bed.Nodes[0], "shop")
-	for process, id := range u.tasks {
-		if slices.ContainsFunc(allocs, func(a api.AllocListItem) bool { return a.ID == id }) {
-			delete(u.tasks, process)
-		}
-	}
-	return errors.Join(err, runSteps(ctx, u.command("apply", "-f", u.path("compose.yml"), "--wait"),
-		u.awaitResponses, u.verify(state.MaxLevel), u.countRestarts))
+	return runSteps(ctx, u.command("apply", "-f", u.path("compose.yml"), "--wait"),
+		u.awaitResponses, u.verify(state.MaxLevel), u.countRestarts)
 }
