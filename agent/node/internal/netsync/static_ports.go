@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/internal/network/hostports"
 	"github.com/drover-io/drover/internal/suggest"
@@ -26,7 +28,8 @@ func (p *Pods) StaticPortSteps(in runtime.StepInput, nodeName string) []runtime.
 
 	return []runtime.Step{{Name: "static ports", Ensure: func(context.Context) error {
 		for _, port := range in.Alloc.Ports {
-			if !isStatic(in.Group, port) {
+			isOnlyRoutedTo := port.AllocIP == "" && onlyWaits(in.Group)
+			if !isStatic(in.Group, port) || isOnlyRoutedTo {
 				continue
 			}
 			if err := p.checkStaticPort(port, nodeName); err != nil {
@@ -35,6 +38,30 @@ func (p *Pods) StaticPortSteps(in runtime.StepInput, nodeName string) []runtime.
 		}
 		return nil
 	}}}
+}
+
+// waitingCommand matches the command lines that keep a task running without doing anything.
+var waitingCommand = regexp.MustCompile(`^(\S*/)?((ba|da)?sh -c |busybox )?(exec |while (true|:) ?; do )?` +
+	`([\w/]*/)?(sleep [\w.]+|tail -f /dev/null)( ?; done)?$`)
+
+// onlyWaits reports whether no task of a group can listen. Such a group declares a port of the host network to register
+// another program as a service. Any other group may just be slow to start, while that program answers its checks.
+func onlyWaits(g *state.TaskGroup) bool {
+	return !slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return !waitingCommand.MatchString(commandLine(t)) })
+}
+
+func commandLine(t state.Task) string {
+	var words []string
+	for _, key := range []string{"entrypoint", "command", "args"} {
+		values, isList := t.Config[key].([]any)
+		if !isList && t.Config[key] != nil {
+			values = []any{t.Config[key]}
+		}
+		for _, v := range values {
+			words = append(words, strings.Fields(fmt.Sprint(v))...)
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 func isStatic(g *state.TaskGroup, port state.AllocPort) bool {
