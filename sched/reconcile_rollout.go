@@ -323,7 +323,10 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 		return ""
 	case g.rollout.Ready: // a canary is no longer healthy, and gets a new deadline
 		g.rollout.Ready, g.rollout.Since = false, d.now
-	case progress.done && !g.rollout.Canarying(): // only other groups are unfinished
+	case progress.done && !g.rollout.Canarying():
+		if !done { // while other groups are unfinished, this one may lose an allocation and need a new deadline
+			g.rollout.Since = 0
+		}
 		return ""
 	case progress.unreachable > 0 && progress.healthy+progress.unreachable == len(g.slots):
 		// The remaining slots are on unreachable nodes, which says nothing about the version.
@@ -332,9 +335,12 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 	return cmp.Or(g.lastingFault(d), g.failedProbe(d), g.preparationFailure(d), g.failureReason(d, progress, deadline))
 }
 
-// restartsDeadline reports whether a group was idle, or may have been retried by a version that left it unchanged.
+// restartsDeadline reports whether a group was idle, or has inherited the deadline of an earlier deployment. A version
+// that leaves a group unchanged may still scale it, or retry its run.
 func (g *groupDiff) restartsDeadline(d *jobDiff) bool {
-	return g.rollout.Since == 0 || g.rollout.Since < min(d.job.SubmitTime, d.now) && g.spec.group.MayComplete()
+	inherited := g.rollout.Since < min(d.job.SubmitTime, d.now)
+	isStable := g.stable != nil && !g.hasNewVersion()
+	return g.rollout.Since == 0 || inherited && (isStable || g.spec.group.MayComplete())
 }
 
 // idle reports whether no deadline applies to a group.

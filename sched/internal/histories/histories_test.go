@@ -51,6 +51,7 @@ func TestLongHistories(t *testing.T) {
 		"recreate/full drain node-down@0 update@1 node-up",
 		"manual-canary/full scale-down@0 update crash@0 drain",
 		"manual-canary/spare update@0 scale-down crash@0 drain",
+		"together/spare scale-up@0 crash node-down@0 change-check",
 		"three/full update@1 node-down@0 update-too-large update",
 		"two/full scale-up update@1 update-too-large@1 update",
 		"system/full update@1 update-too-large@1 stop@0 start",

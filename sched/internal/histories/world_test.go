@@ -102,6 +102,11 @@ func newWorld(s *scenario, o *observer) world {
 	if len(w.readySlots(w.allocs()[0].JobID, mainGroup)) != w.wanted(mainGroup) {
 		w.violate("starts", "the first version is not ready")
 	}
+
+	// Most edits reach a job long after the deadlines of its last deployment have passed.
+	if !s.periodic {
+		w.now += int64(time.Hour)
+	}
 	return w
 }
 
