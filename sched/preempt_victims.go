@@ -42,11 +42,28 @@ func (pr *preemptor) find(s *search, r *request) (best *victims) {
 				break
 			}
 		}
-		if got := pr.chooseVictims(s, l); got != nil && got.better(best) {
+		if got := pr.chooseVictims(s, l); got != nil && got.better(best) && !pr.evictsForReservation(s, got) {
 			best = got
 		}
 	}
 	return best
+}
+
+// evictsForReservation reports whether a victim is needed only because of the capacity that other slots have reserved.
+// The store does not know about reservations, and would reject the eviction as unnecessary.
+func (pr *preemptor) evictsForReservation(s *search, v *victims) bool {
+	if len(s.candidateAt(v.pos).reserved) == 0 {
+		return false
+	}
+
+	for i := range v.allocs {
+		node := pr.afterEviction(s, v.pos, slices.Concat(v.allocs[:i], v.allocs[i+1:]))
+		node.reserved = nil
+		if s.spec.fits(node) {
+			return true
+		}
+	}
+	return false
 }
 
 // lowerBounds returns the bounds of the nodes on which preemption might place a request.

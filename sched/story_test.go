@@ -257,7 +257,9 @@ func (s *story) reconcile(once bool) []string {
 		for _, d := range result.Dropped {
 			out = append(out, "REFUSED: "+d.Reason)
 		}
-		if once {
+
+		const maxLines = 10_000 // a plan that is always refused would repeat forever
+		if once || len(out) > maxLines {
 			return out
 		}
 	}
