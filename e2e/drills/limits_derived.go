@@ -44,8 +44,10 @@ func derivedInputs(rt *api.Route) []input {
 	all := []input{
 		{name: "too long", body: text(strings.Repeat(" ", size+1)), status: refused},
 		{name: "too deep", body: nested(65), status: refused},
-		{name: "too wide", body: tooWide, status: refused},
 		{name: "deepest", body: nested(64)},
+	}
+	if size/3 > wide { // a shorter body cannot have too many elements
+		all = append(all, input{name: "too wide", body: tooWide, status: refused})
 	}
 	if rt.Request == nil {
 		return all

@@ -77,6 +77,10 @@ func runChild[T any](ctx context.Context, o request) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(order) > maxStdin { // the encoding of a short request, such as a list of empty jobs, can be long
+		return nil, ErrTooMuch
+	}
+
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", Command)
 	cmd.Dir = "/"
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=400"} // garbage collection counts against maxCPU, even on idle cores

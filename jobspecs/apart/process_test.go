@@ -6,9 +6,11 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -85,6 +87,13 @@ func TestParse(t *testing.T) {
 	cancel()
 	if _, err := Parse(ctx, Order{Source: job}); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
+	}
+}
+
+func TestRequestWithLongEncodingExceedsTheLimit(t *testing.T) {
+	req := &deploy.JobGenerateRequest{Versions: slices.Repeat([]*state.Job{{}}, 65_000)}
+	if _, _, err := Generate(t.Context(), req); !errors.Is(err, ErrTooMuch) {
+		t.Errorf("got %v, want %v", err, ErrTooMuch)
 	}
 }
 
