@@ -307,15 +307,7 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 		defer func() { g.rollout.Since = 0 }()
 	}
 
-	// If nothing is being replaced, progress matters only at completion or at the deadline. This avoids a write for
-	// each allocation.
-	deadline := g.spec.group.Update.ProgressDeadline
-	late := deadline > 0 && d.now >= g.rollout.Since+int64(deadline)
-	replaces := g.hasNewVersion() || len(d.job.Predecessors()) > 0
-	if n := progress.healthy + progress.healthyCanaries; n > g.rollout.Best && (replaces || done || late) {
-		g.rollout.Best = n
-		g.rollout.Since = max(g.rollout.Since, min(progress.since, d.now))
-	}
+	g.recordPeak(d, progress, done)
 
 	switch {
 	case g.rollout.Canarying() && progress.healthyCanaries >= g.requiredCanaries():
@@ -332,7 +324,21 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 		// The remaining slots are on unreachable nodes, which says nothing about the version.
 		return ""
 	}
+
+	deadline := g.spec.group.Update.ProgressDeadline
 	return cmp.Or(g.lastingFault(d), g.failedProbe(d), g.preparationFailure(d), g.failureReason(d, progress, deadline))
+}
+
+// recordPeak restarts the deadline if more slots are healthy than before. If nothing is being replaced, that matters
+// only at completion or at the deadline, which avoids a write for each allocation.
+func (g *groupDiff) recordPeak(d *jobDiff, progress *groupProgress, done bool) {
+	deadline := g.spec.group.Update.ProgressDeadline
+	late := deadline > 0 && d.now >= g.rollout.Since+int64(deadline)
+	replaces := g.hasNewVersion() || len(d.job.Predecessors()) > 0
+	if n := progress.healthy + progress.healthyCanaries; n > g.rollout.Best && (replaces || done || late) {
+		g.rollout.Best = n
+		g.rollout.Since = max(g.rollout.Since, min(progress.since, d.now))
+	}
 }
 
 // restartsDeadline reports whether a group was idle, or has inherited the deadline of an earlier deployment. A version
