@@ -36,7 +36,18 @@ func withReadOnlyVolumes(job *state.Job, g *state.TaskGroup) *state.TaskGroup {
 // takesOverFrom reports whether an allocation of the group must wait for old to stop, to get its image volumes. old may
 // be nil.
 func (spec *groupSpec) takesOverFrom(old *state.Alloc) bool {
-	return spec.orderByImage && old != nil && !imagevolume.Absent(old)
+	return spec.orderByImage && old != nil && !imagevolume.Absent(old) && spec.mayPassOn(old)
+}
+
+// mayPassOn reports whether an allocation's version passes its image volumes on, or is unknown. Nodes report nothing
+// about those of other versions.
+func (spec *groupSpec) mayPassOn(old *state.Alloc) bool {
+	if spec.volumeSnap == nil {
+		return true
+	}
+
+	v := spec.volumeSnap.JobVersion(old.Namespace, old.JobID, old.JobVersion)
+	return v == nil || v.Group(old.TaskGroup) == nil || imagevolume.PassedOn(v, v.Group(old.TaskGroup))
 }
 
 // passesImageVolumes reports whether the old allocation must stop first. One that has to move loses them anyway.
