@@ -9,10 +9,10 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/podlife"
-	"github.com/drover-io/drover/api/server/internal/projectnames"
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/jobchange"
+	"github.com/drover-io/drover/internal/network/projectnames"
 	"github.com/drover-io/drover/state"
 )
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/network/projectnames"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,9 +38,11 @@ func (e *editor) keepScaling(declared *state.Job) {
 	}
 }
 
-// keepResolved gives a parsed job what the current one received when it was registered: the namespace, the default
-// network modes and the digests of images. Resolving those again could replace tasks that the user did not change.
+// keepResolved gives a parsed job what the current one received when it was registered: the namespace, the names of
+// a project's services, the default network modes and the digests of images. Resolving those again could replace tasks
+// that the user did not change.
 func keepResolved(parsed, current *state.Job) {
+	*parsed = *projectnames.Keep(parsed, current)
 	parsed.Namespace = current.Namespace
 	if state.PoolOf(parsed.NodePool) == state.NodePoolDefault {
 		parsed.NodePool = current.NodePool // the namespace's default

@@ -1,6 +1,7 @@
 package projectnames
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -49,6 +50,23 @@ func Assign(snap *state.Snapshot, j *state.Job) (assigned *state.Job, warnings [
 	return n.rename(names), warnings
 }
 
+// Keep returns a job in which the services have the names and the state.MetaScoped that Assign gave them in another
+// version, which is registered. The arguments are not modified.
+func Keep(j, registered *state.Job) *state.Job {
+	n := namer{job: j, written: servicesOf(j), stored: servicesOf(registered)}
+	names := map[string]string{}
+	for name, s := range n.written {
+		if s.InProject() {
+			names[name] = cmp.Or(n.current(name), name)
+		}
+	}
+
+	if len(names) == 0 {
+		return j
+	}
+	return n.rename(names)
+}
+
 // servicesOf returns the services of a job by name. j may be nil.
 func servicesOf(j *state.Job) map[string]state.Service {
 	all := map[string]state.Service{}
@@ -71,28 +89,40 @@ type namer struct {
 	written, stored map[string]state.Service // of the submitted and of the current version
 }
 
-// choose returns the name that a service already has, or else the first free one of SERVICE, JOB-SERVICE and
-// JOB-SERVICE-HASH.
-func (n *namer) choose(name string) string {
+// candidates returns the names that a service may get: SERVICE, JOB-SERVICE and JOB-SERVICE-HASH.
+func (n *namer) candidates(name string) []string {
 	qualified := strings.Trim(notInLabel.ReplaceAllString(n.job.ID+"-"+name, "-"), "-")
 	hashed := fmt.Sprintf("%.54s-%.4x", qualified, sha256.Sum256([]byte(n.job.ID+"/"+name)))
 
-	candidates := []string{name, qualified, hashed}
 	if _, sibling := n.written[qualified]; sibling || len(qualified) > maxLabel {
-		candidates = []string{name, hashed}
+		return []string{name, hashed}
 	}
+	return []string{name, qualified, hashed}
+}
 
-	for _, c := range candidates {
+// current returns the name that a service has in the stored version, or "".
+func (n *namer) current(name string) string {
+	for _, c := range n.candidates(name) {
 		if _, known := n.stored[c]; known {
 			return c
 		}
 	}
+	return ""
+}
+
+// choose returns the name that a service already has, or else the first free candidate.
+func (n *namer) choose(name string) string {
+	if c := n.current(name); c != "" {
+		return c
+	}
+
+	candidates := n.candidates(name)
 	for _, c := range candidates {
 		if n.owner(c) == "" {
 			return c
 		}
 	}
-	return hashed
+	return candidates[len(candidates)-1]
 }
 
 // owner returns the ID of another job that defines a service in any of its versions, or "".
