@@ -81,6 +81,11 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,add-volume,add-task:223504,run,missing-secret:33002", // a poststart task got an empty item
 		"nodes:1,subdomain,time-limit:411411,run,rename-service",
 		"nodes:3,secret,pod,run,missing-secret", // a rollback that restored the pod block replaced healthy pods
+
+		"nodes:1,add-route,count,pre-stop,run,docker-defaults", // the edit stopped the old allocation first
+		"nodes:1,add-service,docker-dns,run,deploy",            // the stored file of a project was dropped
+		"nodes:1,add-check,add-check,run,remove-check",
+		"nodes:1,on-failure,run,unreachable-image,stop",
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {

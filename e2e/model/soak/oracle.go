@@ -406,10 +406,11 @@ func conditionIsTrue(ctx context.Context, o *outcome) error {
 }
 
 // isRolledBack reports whether the job's version is the result of an automatic rollback that no user has accepted, by
-// running the same job again.
+// running the same job again or by starting it.
 func (t *trial) isRolledBack() bool {
+	accepting := []jobgen.Action{jobgen.Run, jobgen.Start}
 	i := t.taken - 1
-	for i > 0 && t.versions[i-1] == t.versions[i] && t.steps[i].Action != jobgen.Run {
+	for i > 0 && t.versions[i-1] == t.versions[i] && !slices.Contains(accepting, t.steps[i].Action) {
 		i--
 	}
 	return t.steps[i].Action == jobgen.Break

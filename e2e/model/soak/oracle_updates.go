@@ -75,14 +75,14 @@ func addsCheck(from, to *jobgen.Group) bool {
 	return slices.ContainsFunc(checksOf(to), func(c string) bool { return !slices.Contains(had, c) })
 }
 
-// checksOf describes what each check of a group probes.
+// checksOf describes what each check of a group probes. Its position is part of its default name.
 func checksOf(g *jobgen.Group) (checks []string) {
 	for _, s := range g.Services {
-		for _, kind := range s.Checks {
+		for position, kind := range s.Checks {
 			if kind == "http" {
 				kind = fmt.Sprint(kind, s.CheckID)
 			}
-			checks = append(checks, fmt.Sprintln(s.Name, s.Port, s.InTask, kind))
+			checks = append(checks, fmt.Sprintln(s.Name, s.Port, s.InTask, kind, position))
 		}
 	}
 	return checks

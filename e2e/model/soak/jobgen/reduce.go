@@ -34,7 +34,9 @@ func (s Scenario) simpler() (all []Scenario) {
 	for _, edits := range simplerLists(s.Edits) {
 		all = append(all, Scenario{s.Nodes, s.First, edits})
 	}
-	if steps := s.Steps(); len(steps) > 1 && steps[1].Action == Run && strings.HasPrefix(s.Edits[0], steps[1].Edit) {
+	steps := s.Steps()
+	editsFile := len(steps) > 1 && steps[1].Action == Run && steps[1].Deployed == nil
+	if editsFile && strings.HasPrefix(s.Edits[0], steps[1].Edit) {
 		all = append(all, Scenario{s.Nodes, slices.Concat(s.First, s.Edits[:1]), s.Edits[1:]})
 	}
 
