@@ -151,8 +151,11 @@ func (p *pass) couldPreempt(s *search, rep *replacement) bool {
 	s.slot, s.replaces = r.index+1, rep.old
 	defer func() { s.replaces = nil }()
 	if home >= 0 && s.eligible(home) && s.fleet.nodes[home].node.Level >= 3 {
-		evicted := allocsOf(pr.preemptible(rep.to, home))
-		if s.spec.fits(pr.afterEviction(s, home, append(evicted, rep.old))) {
+		node := pr.afterEviction(s, home, append(allocsOf(pr.preemptible(rep.to, home)), rep.old))
+
+		// Beside another slot's reservation, only find knows whether the store would accept the victims.
+		reserved := slices.ContainsFunc(node.withheld(s.spec), func(g grant) bool { return !g.footprint.empty() })
+		if !reserved && s.spec.fits(node) {
 			return true
 		}
 	}
@@ -425,7 +428,10 @@ func (p *pass) suggestPreemption(g *groupOutcome) []state.Suggestion {
 	nodes := map[int]bool{}
 	for i := range g.unplaced() {
 		for _, l := range pr.lowerBounds(s, &g.unplaced()[i].request) {
-			if !nodes[l.pos] && pr.suffices(s, l.pos, pr.preemptible(s.spec, l.pos)) {
+			if nodes[l.pos] {
+				continue
+			}
+			if got := pr.chooseVictims(s, l); got != nil && !pr.evictsForReservation(s, got) {
 				nodes[l.pos] = true
 			}
 		}
