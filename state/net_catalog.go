@@ -212,11 +212,12 @@ func (d *InstanceDetails) hash() uint64 {
 
 // finish returns the catalog, or nil if nothing was added and the service is not headless.
 func (b *catalogBuilder) finish(k ServiceKey) *NetCatalog {
+	if b.headless {
+		b.start()
+		b.sum.texts("headless")
+	}
 	if b.sum == nil {
-		if !b.headless {
-			return nil
-		}
-		b.sum = newHasher()
+		return nil
 	}
 
 	c := b.catalog

@@ -48,6 +48,20 @@ func TestHeadlessServiceInTheTable(t *testing.T) {
 	}
 }
 
+func TestServiceOfPodsBecomesHeadless(t *testing.T) {
+	h := newTestStore(t).raise()
+	withPod := func(headless bool) NetService {
+		j := headlessJob()
+		group(j).Pod, group(j).Services[0].Headless = &Pod{}, headless
+		h.job(j)
+		return h.shopService()
+	}
+
+	if before, after := withPod(false), withPod(true); before.Equal(&after) {
+		t.Error("the change does not reach the nodes, because the digests are equal")
+	}
+}
+
 func TestPublishNotReady(t *testing.T) {
 	for _, headless := range []bool{false, true} {
 		h := newTestStore(t).raise()

@@ -84,6 +84,7 @@ func TestReducedScenarios(t *testing.T) {
 
 		"nodes:1,add-route,count,pre-stop,run,docker-defaults", // the edit stopped the old allocation first
 		"nodes:1,add-service,docker-dns,run,deploy",            // the stored file of a project was dropped
+		"nodes:1,type:042532,add-service,pod,run,headless",     // the name kept its service IP
 		"nodes:1,add-check,add-check,run,remove-check",
 		"nodes:1,on-failure,run,unreachable-image,stop",
 	} {
