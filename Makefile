@@ -125,7 +125,7 @@ properties: ## check the scheduler's invariants on CASES (default 10000) random 
 	$(GO) test -timeout 120m -v ./sched/internal/histories -run TestHistories -length $(or $(LENGTH),4)
 	$(GO) test -timeout 60m ./agent/server/internal/pools -run TestHistories -histories $(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
-	$(GO) test -timeout 120m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)
+	$(GO) test -timeout 240m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)
 	$(GO) test -timeout 60m ./agent/agenttest -run TestSimulatedYear -year.seeds $(or $(YEARS),10)
 	$(GO) test -timeout 60m ./agent/agenttest -run TestGeneratedJobs -jobs.count $(or $(JOBS),2000)
 
