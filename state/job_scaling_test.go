@@ -252,6 +252,31 @@ func TestNewVersionWakesSleepingGroup(t *testing.T) {
 	h.wantCount(0, 1)
 }
 
+func TestRequestsAreHeldUntilGroupStopsSleeping(t *testing.T) {
+	for name, edit := range map[string]func(*TaskGroup){
+		"no policy": func(g *TaskGroup) { g.Scaling = nil },
+		"min = 1":   func(g *TaskGroup) { g.Scaling.Min, g.Scaling.Policy.Idle = 1, 0 },
+	} {
+		h := sleepingStore(t)
+		onDemand := func() bool {
+			v, _ := h.snap().NetService(h.snap().ServiceName("default", "web"), nil)
+			return v.OnDemand
+		}
+
+		next := sleepingJob("1")
+		edit(group(next))
+		h.must(RegisterJob{Job: next, Time: 9})
+		if !onDemand() {
+			t.Errorf("%s: requests fail until the allocation has started", name)
+		}
+
+		h.stable()
+		if onDemand() {
+			t.Errorf("%s: requests are still held after the deployment", name)
+		}
+	}
+}
+
 func TestSleepObstacle(t *testing.T) {
 	for want, change := range map[string]func(*Service){
 		"": func(s *Service) {

@@ -265,6 +265,7 @@ type JobGroup struct {
 }
 
 // OnDemandGroups returns the groups that scale to zero and provide a service, whether or not they are sleeping.
+// A group that has just stopped scaling to zero counts until its deployment ends, because it may have been asleep.
 func (s *Snapshot) OnDemandGroups(k ServiceKey) (out []JobGroup) {
 	row := s.ServiceName(k.Namespace, k.Name)
 	if row == nil {
@@ -276,13 +277,24 @@ func (s *Snapshot) OnDemandGroups(k ServiceKey) (out []JobGroup) {
 			continue
 		}
 		for i := range j.TaskGroups {
-			if g := &j.TaskGroups[i]; g.Scaling.ScalesToZero() && g.Scaling.Max > 0 &&
-				slices.ContainsFunc(g.AllServices(), func(def Service) bool { return def.Name == k.Name }) {
+			g := &j.TaskGroups[i]
+			onDemand := g.Scaling.ScalesToZero() && g.Scaling.Max > 0 || s.stopsScalingToZero(j, g)
+			if onDemand && slices.ContainsFunc(g.AllServices(), func(def Service) bool { return def.Name == k.Name }) {
 				out = append(out, JobGroup{j, g})
 			}
 		}
 	}
 	return out
+}
+
+// stopsScalingToZero reports whether a deployment is starting a group whose stable version scales to zero.
+func (s *Snapshot) stopsScalingToZero(j *Job, g *TaskGroup) bool {
+	if j.Rollout == nil || j.Rollout.Ended() || j.CountInForce(g) == 0 {
+		return false
+	}
+
+	stable := s.StableVersion(j, g.Name)
+	return stable != nil && stable.Group(g.Name) != nil && stable.Group(g.Name).Scaling.ScalesToZero()
 }
 
 // ServiceSleeps reports whether a sleeping group provides the service.
