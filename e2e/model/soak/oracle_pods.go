@@ -85,9 +85,12 @@ func secretIsDelivered(o *outcome, t runningTask) error {
 		got = append(got, fmt.Sprintf("%s:%o:%s", e.Name(), info.Mode(), text))
 	}
 
-	value := o.site.Namespace
+	mode, value := "400", o.site.Namespace
+	if o.kernel != nil && t.group.IsPod() && t.spec.Driver == "docker" { // pod.fs_group may read them
+		mode = "440"
+	}
 	return sameItems(got, map[jobgen.Secret][]string{
-		jobgen.AllFiles:    {"empty:400:", "value:400:" + value},
+		jobgen.AllFiles:    {"empty:" + mode + ":", "value:" + mode + ":" + value},
 		jobgen.RenamedFile: {"renamed:640:" + value},
 		jobgen.AllEnv:      {"ITEM_empty=", "ITEM_value=" + value},
 	}[t.spec.Secret])
