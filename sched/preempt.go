@@ -150,14 +150,19 @@ func (p *pass) couldPreempt(s *search, rep *replacement) bool {
 	home := s.fleet.position(rep.old.NodeID)
 	s.slot, s.replaces = r.index+1, rep.old
 	defer func() { s.replaces = nil }()
-	if home >= 0 && s.eligible(home) && s.fleet.nodes[home].node.Level >= 3 {
-		node := pr.afterEviction(s, home, append(allocsOf(pr.preemptible(rep.to, home)), rep.old))
+	if home < 0 || !s.eligible(home) || s.fleet.nodes[home].node.Level < 3 {
+		return pr.find(s, r) != nil
+	}
 
-		// Beside another slot's reservation, only find knows whether the store would accept the victims.
-		reserved := slices.ContainsFunc(node.withheld(s.spec), func(g grant) bool { return !g.footprint.empty() })
-		if !reserved && s.spec.fits(node) {
+	node := pr.afterEviction(s, home, append(allocsOf(pr.preemptible(rep.to, home)), rep.old))
+	if s.spec.fits(node) {
+		if !slices.ContainsFunc(node.withheld(s.spec), func(g grant) bool { return !g.footprint.empty() }) {
 			return true
 		}
+
+		// Beside another slot's reservation, only find knows whether the store would accept the victims.
+		pr.markStopped(rep.old)
+		p.preemptor = nil // its record of stops is now wrong
 	}
 	return pr.find(s, r) != nil
 }
