@@ -39,6 +39,7 @@ const (
 // session is a client of the daemon, together with the daemon's properties.
 type session struct {
 	*client.Client
+	id          string // random
 	address     string
 	snapshotter string
 	root        string // the snapshotter's directory of unpacked images
@@ -48,9 +49,12 @@ type session struct {
 	noSync      bool // see Config.NoSync
 }
 
+// importPrefix starts the names of this session's imports, which sweepImports leaves alone.
+func (s *session) importPrefix() string { return importRefPrefix + s.nodeID + "-" + s.id + "-" }
+
 // withImportLease adds a lease to ctx unless it has one. If the agent dies before the release, sweepImports deletes it.
 func (s *session) withImportLease(ctx context.Context) (context.Context, func(context.Context) error, error) {
-	id := importRefPrefix + s.nodeID + "-" + uuid.NewString()
+	id := s.importPrefix() + uuid.NewString()
 	return s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 }
 
@@ -231,7 +235,7 @@ func connect(ctx context.Context, address string) (*session, error) {
 		return nil, errors.Join(fmt.Errorf("connect to containerd at %s: %w: %w", address, runtime.ErrUnavailable, err),
 			cl.Close())
 	}
-	s := &session{Client: cl, address: address, version: cleanVersion(v.Version)}
+	s := &session{Client: cl, id: uuid.NewString(), address: address, version: cleanVersion(v.Version)}
 	if s.snapshotter, s.root, err = chooseSnapshotter(ctx, cl.IntrospectionService()); err != nil {
 		return nil, errors.Join(err, cl.Close())
 	}

@@ -256,21 +256,24 @@ func (d *Driver) imageWithBlob(id digest.Digest) string {
 	return ""
 }
 
-// sweepOnce calls sweepImports once per agent process, before the first import.
+// sweepOnce calls sweepImports once per agent process.
 func (d *Driver) sweepOnce(ctx context.Context, s *session) {
 	d.imported.swept.Do(func() { d.sweepImports(ctx, s) })
 }
 
 // sweepImports removes the partial writes and leases of imports that an earlier agent process did not finish.
 func (d *Driver) sweepImports(ctx context.Context, s *session) {
-	prefix := importRefPrefix + d.cfg.NodeID + "-"
+	abandoned := func(name string) bool {
+		return strings.HasPrefix(name, importRefPrefix+s.nodeID+"-") && !strings.HasPrefix(name, s.importPrefix())
+	}
+
 	ingests, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
 		d.log.Debug("cannot list unfinished imports", "error", err)
 		return
 	}
 	for _, st := range ingests {
-		if strings.HasPrefix(st.Ref, prefix) {
+		if abandoned(st.Ref) {
 			_ = s.ContentStore().Abort(ctx, st.Ref) // on failure, the next agent start retries
 		}
 	}
@@ -279,7 +282,7 @@ func (d *Driver) sweepImports(ctx context.Context, s *session) {
 		return
 	}
 	for _, l := range allLeases {
-		if strings.HasPrefix(l.ID, prefix) {
+		if abandoned(l.ID) {
 			_ = s.LeasesService().Delete(ctx, leases.Lease{ID: l.ID}) // on failure, the lease expires within a day
 		}
 	}

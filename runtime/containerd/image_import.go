@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// importRefPrefix starts the ingest refs and the lease ID of an import. The node ID and a unique ID follow.
+	// importRefPrefix starts the ingest refs and the lease ID of an import. See session.importPrefix.
 	importRefPrefix = "drover-import-"
 	// leaseTTL is the time after which containerd releases the leases of an agent that died.
 	leaseTTL = 24 * time.Hour
@@ -56,7 +56,7 @@ func (d *Driver) importImage(ctx context.Context, archive io.Reader, name string
 		return nil, err
 	}
 
-	id := importRefPrefix + d.cfg.NodeID + "-" + uuid.NewString()
+	id := s.importPrefix() + uuid.NewString()
 	ctx, release, err := s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "import image")

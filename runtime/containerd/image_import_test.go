@@ -59,7 +59,7 @@ func TestImported(t *testing.T) {
 		for name, f := range map[string]func(*testing.T, *host){
 			"archives": testArchives, "rejected archives": testRejectedArchives,
 			"damaged archives":  testDamagedArchives,
-			"an imported image": testImportedRuns, "blobs": testBlobs,
+			"an imported image": testImportedRuns, "blobs": testBlobs, "sweep": testSweepImports,
 		} {
 			t.Run(name, func(t *testing.T) { f(t, h) })
 		}

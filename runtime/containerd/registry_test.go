@@ -62,7 +62,8 @@ func TestRegistries(t *testing.T) {
 // pullDriver returns a driver with the given pull configuration.
 func pullDriver(t *testing.T, h *host, c PullConfig) *Driver {
 	t.Helper()
-	return h.driver(t, "n-"+slug(t.Name(), 40), func(cfg *Config) { cfg.Pulls = c })
+	// The suffix keeps one test's node ID from being a prefix of another's, whose leases it would remove.
+	return h.driver(t, "n-"+slug(t.Name(), 40)+"-0", func(cfg *Config) { cfg.Pulls = c })
 }
 
 // noIngests checks that no partial download of an image remains.
