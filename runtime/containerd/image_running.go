@@ -73,10 +73,15 @@ func (d *Driver) VerifyImage(ctx context.Context, image string) (pull string, er
 		return pinnedName(img.Metadata()), nil
 	}
 
+	diffIDs, err := img.RootFS(ctx)
+	if err != nil {
+		return "", daemonerr.Wrap(err, "read image %s", img.Target().Digest)
+	}
+
 	var errs []error
 	for _, c := range users {
 		if c.Labels[labelImageCheck] == "" {
-			errs = append(errs, s.recordImageCheck(ctx, c, img, result))
+			errs = append(errs, s.recordImageCheck(ctx, c, diffIDs, result))
 		}
 	}
 	return "", errors.Join(errs...)
@@ -96,16 +101,22 @@ func (d *Driver) verifyWithRegistry(ctx context.Context, s *session, id string, 
 		return imageshare.ErrReplaced
 	}
 
+	// If the name moves during the pull, the image's config may be garbage-collected by the time the pull has failed.
+	diffIDs, err := img.RootFS(ctx)
+	if err != nil {
+		return daemonerr.Wrap(err, "read image %s", img.Target().Digest)
+	}
+
 	if d.lacksVerifiedGrant(img, o.ImageUser.Tenant) {
 		err = d.verifyGrant(ctx, s, img, o)
 	}
 	if errors.Is(err, errFalseDiffID) {
-		return errors.Join(s.rejectCached(ctx, img), s.recordImageCheck(ctx, c, img, imageInvalid))
+		return errors.Join(s.rejectCached(ctx, img), s.recordImageCheck(ctx, c, diffIDs, imageInvalid))
 	}
 	if err != nil {
 		return err
 	}
-	return s.recordImageCheck(ctx, c, img, imageValid)
+	return s.recordImageCheck(ctx, c, diffIDs, imageValid)
 }
 
 // rejectCached makes the next use of an image pull it again, unless its name has moved to another image.
@@ -152,11 +163,8 @@ func (d *Driver) verifyGrant(ctx context.Context, s *session, img client.Image, 
 }
 
 // recordImageCheck labels a container if it has the image's layers. The image's name may have moved since its creation.
-func (s *session) recordImageCheck(ctx context.Context, c containers.Container, img client.Image, result string) error {
-	diffIDs, err := img.RootFS(ctx)
-	if err != nil {
-		return daemonerr.Wrap(err, "read image %s", img.Target().Digest)
-	}
+func (s *session) recordImageCheck(ctx context.Context, c containers.Container, diffIDs []digest.Digest,
+	result string) error {
 	snapshot, err := s.SnapshotService(c.Snapshotter).Stat(ctx, c.SnapshotKey)
 	if err != nil {
 		return daemonerr.Wrap(err, "look up the files of container %s", c.ID)
