@@ -34,7 +34,7 @@ type groupSpec struct {
 	exclusive        bool                // an allocation starts only after its predecessor has stopped
 	orderByImage     bool                // see takesOverFrom
 	volumes          []state.VolumeRequest
-	volumeSnap       *state.Snapshot // resolves volume names; may be nil
+	volumeSnap       *state.Snapshot // for volumes and earlier job versions; may be nil
 	needsAddress     bool            // each allocation needs its own IP address
 	networks         []string        // host networks that its ports use
 	repeatedPorts    []state.Port    // static ports that share their number with another

@@ -102,7 +102,7 @@ type NetService struct {
 	// Catalog is what only templates and DNS need. It is nil from a level 3 server, and without instances unless the
 	// service is headless, belongs to pods or has replica addresses. It is not part of Digest.
 	Catalog *NetCatalog `json:",omitempty"`
-	// OnDemand is set if a group that scales to zero provides the service, whether or not it is sleeping. The ingress
+	// OnDemand is set if the service has a group that Snapshot.OnDemandGroups returns, sleeping or not. The ingress
 	// then holds the requests that no endpoint accepts. It is not part of Digest.
 	OnDemand bool `json:",omitempty"`
 	// NoLocality is set if clients do not prefer the endpoints in their site. It is part of NetCatalog.Digest.
