@@ -123,7 +123,8 @@ func (m *failoverBench) failOver(ctx context.Context, bed *testbed.Testbed, cut 
 	if err != nil {
 		return err
 	}
-	stopLoad := startFailoverLoad(ctx, cut.clients, paths, victim.Name)
+	target := &failoverVictim{name: victim.Name}
+	stopLoad := startFailoverLoad(ctx, cut.clients, paths, target)
 	defer stopLoad()
 
 	// Let the pools fill, and fail the node at a random point of its lease period.
@@ -134,7 +135,7 @@ func (m *failoverBench) failOver(ctx context.Context, bed *testbed.Testbed, cut 
 		return errors.Join(errors.New("the leader changed before the power cut; the host may be overloaded"), err)
 	}
 
-	if err := cut.crash(ctx, victim, bed.Except(victim)[0].API); err != nil {
+	if err := cut.crash(ctx, victim, target, bed.Except(victim)[0].API); err != nil {
 		return err
 	}
 	if err := pause.For(ctx, 5*time.Second); err != nil { // the replacement starts to get requests
@@ -192,7 +193,7 @@ func (m *failoverBench) startService(
 }
 
 // crash cuts the power of a node, and waits until its replica runs elsewhere.
-func (cut powerCut) crash(ctx context.Context, victim *testbed.Node, c *api.Client) error {
+func (cut powerCut) crash(ctx context.Context, victim *testbed.Node, target *failoverVictim, c *api.Client) error {
 	before, _, err := c.JobAllocations(ctx, "web", api.QueryOptions{})
 	if err != nil {
 		return err
@@ -202,6 +203,8 @@ func (cut powerCut) crash(ctx context.Context, victim *testbed.Node, c *api.Clie
 	if err := victim.Crash(); err != nil {
 		return err
 	}
+	target.cut.Store(new(time.Now()))
+
 	if _, err := waitAlloc(ctx, c, "web", func(a api.AllocListItem) bool {
 		return a.NodeName == victim.Name && a.ClientStatus != state.ClientRunning
 	}); err != nil {

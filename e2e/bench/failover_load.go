@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
@@ -57,13 +58,20 @@ func (b *bench) newFailoverClients(victim, suffix string) (clients []failoverCli
 // failoverTally sums up the requests of one client in one run.
 type failoverTally struct {
 	sent, failed int
+	interrupted  int // failed requests that were in progress during the power cut
 	byVictim     int // responses from the node that loses power
 	slowest      time.Duration
 	firstErr     error
 }
 
+// failoverVictim is the node that loses power.
+type failoverVictim struct {
+	name string
+	cut  atomic.Pointer[time.Time] // nil until then
+}
+
 // run sends requests at a steady rate until ctx is done, and waits for their responses.
-func (c failoverClient) run(ctx context.Context, paths failoverPaths, victim string) (t failoverTally) {
+func (c failoverClient) run(ctx context.Context, paths failoverPaths, victim *failoverVictim) (t failoverTally) {
 	addr, dial := paths.ingress, new(net.Dialer).DialContext
 	if !c.viaIngress {
 		addr, dial = paths.service, func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -98,7 +106,10 @@ func (c failoverClient) run(ctx context.Context, paths failoverPaths, victim str
 			t.slowest, t.firstErr = max(t.slowest, time.Since(begin)), cmp.Or(t.firstErr, err)
 			if err != nil {
 				t.failed++
-			} else if reply.Node == victim {
+				if cut := victim.cut.Load(); cut != nil && begin.Before(*cut) {
+					t.interrupted++
+				}
+			} else if reply.Node == victim.name {
 				t.byVictim++
 			}
 		})
@@ -113,10 +124,16 @@ func (c failoverClient) record(t failoverTally) {
 	c.failed.add(float64(t.failed))
 	c.slowest.add(t.slowest.Seconds())
 
+	// Only a proxy can repeat a request whose connection the node has already accepted.
+	avoidable := t.failed
+	if !c.viaIngress {
+		avoidable -= t.interrupted
+	}
+
 	switch {
 	case t.byVictim == 0:
 		c.failed.failure = "no request reached the node before it lost power"
-	case t.failed > 0 && c.failed.direction == atMost:
+	case avoidable > 0 && c.failed.direction == atMost:
 		c.failed.failure = fmt.Sprintf("%d of %d requests failed: %v", t.failed, t.sent, t.firstErr)
 	}
 }
@@ -124,7 +141,7 @@ func (c failoverClient) record(t failoverTally) {
 // startFailoverLoad runs all clients at the same time. stop waits for their requests and returns a tally for each; it
 // may be called repeatedly.
 func startFailoverLoad(
-	ctx context.Context, clients []failoverClient, paths failoverPaths, victim string,
+	ctx context.Context, clients []failoverClient, paths failoverPaths, victim *failoverVictim,
 ) (stop func() []failoverTally) {
 	ctx, cancel := context.WithCancel(ctx)
 	tallies := make([]failoverTally, len(clients))

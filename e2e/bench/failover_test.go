@@ -29,3 +29,12 @@ func TestOneBadRunMakesFailoverWrong(t *testing.T) {
 		}
 	}
 }
+
+func TestInterruptedRequestIsWrongOnlyThroughIngress(t *testing.T) {
+	for _, client := range new(bench).newFailoverClients("worker", "") {
+		client.record(failoverTally{sent: 9, byVictim: 3, failed: 1, interrupted: 1})
+		if got, want := client.failed.valid(), client.pooled || !client.viaIngress; got != want {
+			t.Errorf("%s is valid: %t, want %t", client.failed.name, got, want)
+		}
+	}
+}
