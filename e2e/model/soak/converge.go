@@ -22,7 +22,7 @@ const pollInterval = time.Second
 func (m *model) eventually(ctx context.Context, check func() error) error {
 	for start := time.Now(); ; {
 		for _, n := range m.nodes {
-			if m.isRemoved(n) {
+			if m.expectsExit(n) {
 				continue
 			}
 			if err := m.cluster.Exited(n.index); err != nil {

@@ -50,10 +50,11 @@ func (m *model) replaceMachine(ctx context.Context, r *rand.Rand) error {
 	return m.converge(ctx)
 }
 
-func (m *model) isRemoved(n *node) bool {
+// expectsExit reports whether a node's agent has been removed, or stopped by a fault that has not healed yet.
+func (m *model) expectsExit(n *node) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return n.removed
+	return n.removed || n.off || n.killed
 }
 
 // pickNodeWithoutVolumes picks a node whose removal plan reports no data loss.
