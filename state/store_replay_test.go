@@ -18,6 +18,7 @@ var releases = []struct {
 }{
 	{"bd5e0782", 5},
 	{"1b5315fa", 6},
+	{"e0bd149a", 7},
 }
 
 // TestReplay checks that apply treats every recorded entry as the release did. Otherwise, servers of the two versions
