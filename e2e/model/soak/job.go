@@ -113,7 +113,9 @@ func (m *model) stop(ctx context.Context, j *job, purge bool) error {
 
 // start starts a stopped job: with `job start` if its last version is known to be good, and otherwise from its file.
 func (m *model) start(ctx context.Context, j *job) error {
-	if j.purged || j.rollback {
+	// After a stop during a deployment, `job start` may choose the version that last served.
+	wasUpdating := slices.ContainsFunc(j.specs, func(s spec) bool { return s != j.spec })
+	if j.purged || j.rollback || wasUpdating {
 		m.log("job run %s %+v", j.id, j.spec)
 		return m.submit(ctx, j, j.spec)
 	}
