@@ -14,13 +14,19 @@ export interface Draft {
   base?: { id: string; namespace: string; index: number; version: number; stored: boolean };
 }
 
+/** The fields that the API adds to a job. The type makes a missing one an error. */
+const derivedFields: Record<Exclude<keyof JobView, keyof Job>, true> = {
+  Status: true,
+  StatusDescription: true,
+  JobSummary: true,
+  NextRuns: true,
+  HasSubmission: true,
+  NewerImages: true,
+};
+
 /** The fields of a job that are not part of its specification. */
 const nonSpecFields = new Set([
-  "Status",
-  "StatusDescription",
-  "JobSummary",
-  "NextRuns",
-  "HasSubmission",
+  ...Object.keys(derivedFields),
   "Stop",
   "Purge",
   "Version",
