@@ -88,8 +88,10 @@ func (p *Pods) checkStaticPort(port state.AllocPort, nodeName string) error {
 	if program == "" || published {
 		return nil
 	}
-	return fmt.Errorf("port %s belongs to %s: use another port, or disable that program and run %s", needed[0],
-		program, suggest.Inline(fmt.Sprintf("ingress take-port %d --node", port.HostPort), "", nodeName))
+
+	handover := suggest.Inline(fmt.Sprintf("ingress take-port %d --node", port.HostPort), "", nodeName)
+	return fmt.Errorf("port %s belongs to %s: use another port, or disable that program and run %s; to route requests "+
+		"to that program, see docs/reference/ports.md", needed[0], program, handover)
 }
 
 func (p *Pods) isReserved(protocol string, addr netip.AddrPort) bool {

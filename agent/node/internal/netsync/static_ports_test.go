@@ -115,7 +115,7 @@ func TestStaticPortOfAnotherProgramNeedsAHandover(t *testing.T) {
 			in := runtime.StepInput{Alloc: &state.Alloc{Ports: []state.AllocPort{c.port}}, Started: c.started,
 				Group: groupWithStaticPort(c.configs...)}
 
-			command := fmt.Sprintf("`drover ingress take-port %d --node n1`", addr.Port())
+			command := fmt.Sprintf("`drover ingress take-port %d --node n1`; to route requests", addr.Port())
 			expect := func(when string, reserved, refused bool) {
 				t.Helper()
 				var err error
