@@ -112,6 +112,24 @@ describe("the settings and data of an application", () => {
     }
   });
 
+  test("a change of a value warns if its process is unavailable meanwhile", async () => {
+    for (const button of ["Change… THEME", "Change… ADMIN_PASSWORD", "Remove… THEME", "Add value…"]) {
+      await open("blog", "settings");
+      await page.getByRole("button", { name: button }).click();
+      await dialog().getByText("blog is unavailable while it is replaced.").waitFor();
+      await page.keyboard.press("Escape");
+    }
+
+    await open("shop", "settings");
+    await page.getByRole("button", { name: "Add value…" }).click();
+    await dialog().getByLabel("Process").selectOption({ label: "db" });
+    await dialog().getByText("db is unavailable while it is replaced.").waitFor();
+
+    await dialog().getByLabel("Process").selectOption({ label: "web" }); // it has three replicas
+    await dialog().getByText(/unavailable while|Checking for downtime|Cannot tell/).waitFor({ state: "detached" });
+    await page.keyboard.press("Escape");
+  });
+
   test("secrets and plain values change one at a time", async () => {
     await open("blog", "settings");
     await submit("Remove… SMTP_URL");

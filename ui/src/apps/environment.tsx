@@ -14,6 +14,7 @@ import { changeSetting, deployCommand, overrideNote, SettingAction, type Setting
 
 const labelsOf = (targets: Target[]) => formatList(targets.map((t) => t.label));
 const idsOf = (v: EnvValue) => v.targets.map((t) => t.id);
+const groupsOf = (targets: Target[]) => targets.map((t) => t.group);
 const restarts = (targets: Target[]) => `It redeploys ${labelsOf(targets)}.`;
 const envFileNote = (s: Settings) => (s.app.Origin === "deploy" ? " Deploying an env file replaces its secrets." : "");
 
@@ -75,6 +76,7 @@ function Row({ settings, v }: Props) {
             summary={`Remove ${name}`}
             command={source.kind === "plain" ? deployCommand(settings.app, "remove-env", name) : ""}
             effect={restarts(v.targets)}
+            replaces={groupsOf(v.targets)}
             run={() => changeSetting(job, { Tasks: idsOf(v), RemoveEnv: name })}
           />
         </span>
@@ -119,6 +121,7 @@ function ChangeValue({ settings, v }: Props) {
       summary={`Change ${name}`}
       ready={shown === undefined ? value !== "" : value !== shown}
       onOpen={reset}
+      replaces={groupsOf(v.targets.filter((t) => task === "" || t.id === task))}
       {...(source.kind === "file" ? inFile : inJob)}
     >
       <TextField label="New value" hint={storage} secret={shown === undefined} rows={rows} {...bind("value")} />
@@ -188,6 +191,7 @@ function AddValue({ settings, values: existing }: { settings: Settings; values: 
       ready={name !== "" && !taken}
       onOpen={reset}
       effect={restarts([to]) + (secret ? envFileNote(settings) : "")}
+      replaces={[to.group]}
       run={() => changeSetting(to.job, { Tasks: [to.id], SetEnv: name, Value: value, Secret: secret })}
     >
       <TextField label="Name" problem={taken && `${to.label} has this value already.`} {...bind("name")} />

@@ -1,10 +1,13 @@
 // Finds the environment values of a job, and where each is stored.
-import type { JobView, Task, TaskGroup, Template } from "../types";
-import type { SettingsJob } from "./setting";
+import type { EnvFileValue, JobView, Task, TaskGroup, Template } from "../types";
+
+/** envFile is missing if the names in the job's env files are unknown. */
+export type SettingsJob = JobView & { envFile?: EnvFileValue[] };
 
 export interface Target {
   job: SettingsJob;
   id: string; // GROUP/TASK
+  group: string;
   label: string;
   task: Task;
 }
@@ -29,7 +32,7 @@ export const processName = (job: JobView, group: TaskGroup) => (job.TaskGroups!.
 export function targetsOf(job: SettingsJob): Target[] {
   const label = (g: TaskGroup, t: Task) => processName(job, g) + (g.Tasks!.length > 1 ? `/${t.Name}` : "");
   return (job.TaskGroups ?? []).flatMap((g) =>
-    (g.Tasks ?? []).map((task) => ({ job, task, id: `${g.Name}/${task.Name}`, label: label(g, task) })),
+    (g.Tasks ?? []).map((task) => ({ job, task, id: `${g.Name}/${task.Name}`, group: g.Name, label: label(g, task) })),
   );
 }
 

@@ -69,6 +69,7 @@ export function Hosts(settings: Settings) {
                 summary={`Remove ${r.host}`}
                 command={deployCommand(settings.app, r.redirectsTo ? "remove-redirect" : "remove-host", r.host!)}
                 effect={`${r.process} gets no more requests for this name. ${restartNote(r.checkSendsHost)}`}
+                replaces={r.checkSendsHost ? [r.group] : []}
                 run={() => changeSetting(r.job, { Group: r.group, RemoveHost: r.host })}
               />
             </span>
@@ -84,6 +85,7 @@ function AddHost({ settings, targets }: { settings: Settings; targets: Route[] }
   const host = values.host.trim();
   const to = targets.find((r) => keyOf(r) === values.target) ?? targets[0]!;
   const others = targets.filter((r) => r !== to && r.host && r.host === to.host).map((r) => r.process);
+  const mayChangeCheck = !to.host && settings.app.Origin === "deploy";
   const hint = to.host
     ? `It gets the paths, middlewares and HTTPS settings of ${to.host} in this process.`
     : "Anyone who can reach the ingress can connect. A public name gets a certificate from the cluster's ACME CA, " +
@@ -97,7 +99,8 @@ function AddHost({ settings, targets }: { settings: Settings; targets: Route[] }
       command={deployCommand(settings.app, "host", host || "NAME")}
       ready={host !== ""}
       onOpen={reset}
-      effect={restartNote(!to.host && settings.app.Origin === "deploy")}
+      effect={restartNote(mayChangeCheck)}
+      replaces={mayChangeCheck ? [to.group] : []}
       run={() => changeSetting(to.job, { Group: to.group, AddHost: host, Like: to.host, Port: to.port })}
     >
       <TextField label="Host name" hint="Point its DNS record at any node." {...bind("host")} />

@@ -4,10 +4,9 @@ import { query, write } from "../api";
 import { Action } from "../components/dialog";
 import { shellQuote } from "../format";
 import { namespaceFlag } from "../jobs/address";
-import type { ApplicationView, EnvFileValue, JobRegisterAnswer, JobView, SettingChange } from "../types";
-
-/** envFile is missing if the names in the job's env files are unknown. */
-export type SettingsJob = JobView & { envFile?: EnvFileValue[] };
+import type { ApplicationView, JobRegisterAnswer, JobView, SettingChange } from "../types";
+import { SettingDowntime } from "./downtime";
+import type { SettingsJob } from "./envvalues";
 
 export interface Submitted {
   job: JobView;
@@ -67,6 +66,7 @@ export function SettingAction(p: {
   onOpen?: () => void;
   run: () => Promise<JobRegisterAnswer>;
   effect: string;
+  replaces: string[]; // the groups whose allocations the change may replace
   children?: ComponentChildren;
 }) {
   const { app, current, reload, setSubmitted } = p.settings;
@@ -87,6 +87,7 @@ export function SettingAction(p: {
     >
       {p.children && <div class="entries">{p.children}</div>}
       {blocked ? <p class="failed">{blocked}</p> : <p>This is a new release, which you can roll back. {p.effect}</p>}
+      {!blocked && p.replaces.length > 0 && <SettingDowntime job={job} groups={p.replaces} />}
       {overrideNote(app) && <p class="caution">{overrideNote(app)}</p>}
     </Action>
   );

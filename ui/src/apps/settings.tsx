@@ -15,8 +15,9 @@ import { editJobURL, jobFormURL } from "../router";
 import type { ApplicationView, DeploymentView, EnvFileValue, JobView } from "../types";
 import { applicationURL } from "./application";
 import { Environment } from "./environment";
+import type { SettingsJob } from "./envvalues";
 import { Hosts } from "./hosts";
-import { overrideNote, type Settings, type SettingsJob, type Submitted } from "./setting";
+import { overrideNote, type Settings, type Submitted } from "./setting";
 
 async function readJob(ID: string, Namespace: string, maySubmit: boolean): Promise<SettingsJob> {
   const job = (await read<JobView>(jobPath({ ID, Namespace }))).data!;
