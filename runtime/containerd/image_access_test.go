@@ -48,6 +48,7 @@ func TestImageAccess(t *testing.T) {
 			"failed pull":    testChainIDAfterFailedPull,
 			"chain ID":       testChainIDFromRegistry,
 			"slow import":    testPullDuringImport,
+			"refused login":  testRefusalDuringPull,
 			"platform":       testPlatformOfReplacement,
 			"split import":   testPlatformsImportedSeparately,
 		})
@@ -116,6 +117,25 @@ func testPrivateImage(t *testing.T, h *host) {
 	if _, err := d.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "requires credentials") {
 		t.Errorf("start without credentials: %v", err)
 	}
+}
+
+// testRefusalDuringPull checks that a refused login does not release the lease of the tenant's pull with another login.
+func testRefusalDuringPull(t *testing.T, h *host) {
+	issue, guard := tokenAuth("herder", "secret")
+	realm := httptest.NewServer(issue)
+	t.Cleanup(realm.Close)
+
+	d, img := pullDriver(t, h, PullConfig{}), randomImage(t, "", 1000)
+	var s *stubRegistry
+	s = newStubRegistry(t, img, func(next http.Handler) http.Handler {
+		return guard(realm.URL)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if isLayer(r, img) {
+				tryImage(t, d, s.name(), imageUse{tenant: bankLogin.tenant, password: "expired"})
+			}
+			next.ServeHTTP(w, r)
+		}))
+	})
+	tryImage(t, d, s.name(), bankLogin)
 }
 
 func testPublicImage(t *testing.T, h *host) {

@@ -67,10 +67,8 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 	if netguard.FromContext(ctx) != nil { // its restrictions must not fail the pulls of others
 		key += " confined"
 	}
-	leaseOwner := owner
 	if imageshare.Name(ref) != "" { // other nodes may give this tenant an image that another one must not get
 		key += " for " + o.ImageUser.Tenant
-		leaseOwner = o.ImageUser.Tenant
 	}
 	defer d.pulls.await(key)()
 
@@ -84,7 +82,7 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 		}()
 
 		p := newPullState(ref, reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
-		p.lease = d.pullLeasePrefix() + fmt.Sprintf("%x", sha256.Sum256([]byte(ownedName(ref, leaseOwner))))
+		p.lease = d.pullLeasePrefix() + fmt.Sprintf("%x", sha256.Sum256([]byte(key))) // no other pull may release it
 		p.owner = owner
 		defer d.pulls.add(&p.transfer, ref, ownedName(ref, owner))()
 		p.Delivery = d.unfinished.Take(key)
@@ -131,7 +129,7 @@ func (d *Driver) withPullLease(ctx context.Context, s *session, p *pullState,
 		defer cancel()
 		if releaseErr := s.LeasesService().Delete(cleanupCtx, leases.Lease{ID: p.lease}); releaseErr != nil &&
 			!errdefs.IsNotFound(releaseErr) {
-			d.log.Warn("cannot release the lease of a download; it expires within a day", "lease", p.lease,
+			d.log.Warn("cannot release the lease of a download; it expires within a day", "image", p.ref,
 				"error", releaseErr)
 		}
 	}
