@@ -150,21 +150,34 @@ func (p *pass) couldPreempt(s *search, rep *replacement) bool {
 	home := s.fleet.position(rep.old.NodeID)
 	s.slot, s.replaces = r.index+1, rep.old
 	defer func() { s.replaces = nil }()
-	if home < 0 || !s.eligible(home) || s.fleet.nodes[home].node.Level < 3 {
-		return pr.find(s, r) != nil
-	}
+	if home >= 0 && s.eligible(home) && s.fleet.nodes[home].node.Level >= 3 {
+		node := pr.afterEviction(s, home, append(allocsOf(pr.preemptible(rep.to, home)), rep.old))
+		if s.spec.fits(node) {
+			if !slices.ContainsFunc(node.withheld(s.spec), func(g grant) bool { return !g.footprint.empty() }) {
+				return s.claimVictims(home, rep.old)
+			}
 
-	node := pr.afterEviction(s, home, append(allocsOf(pr.preemptible(rep.to, home)), rep.old))
-	if s.spec.fits(node) {
-		if !slices.ContainsFunc(node.withheld(s.spec), func(g grant) bool { return !g.footprint.empty() }) {
-			return true
+			// Beside another slot's reservation, only find knows whether the store would accept the victims.
+			pr.markStopped(rep.old)
+			p.preemptor = nil // its record of stops is now wrong
 		}
-
-		// Beside another slot's reservation, only find knows whether the store would accept the victims.
-		pr.markStopped(rep.old)
-		p.preemptor = nil // its record of stops is now wrong
 	}
-	return pr.find(s, r) != nil
+	got := pr.find(s, r)
+	return got != nil && s.claimVictims(got.pos, rep.old)
+}
+
+// claimVictims reserves a node for the replacement of old. It reports false if another slot of the group waits for the
+// node, because both would count on the same victims.
+func (s *search) claimVictims(pos int, old *state.Alloc) bool {
+	waits := func(r *slotReservation) bool {
+		return r.next != nil && r.slot.index != old.Index && r.slot == s.spec.slotKey(r.slot.index)
+	}
+	if slices.ContainsFunc(s.candidateAt(pos).reserved, waits) {
+		return false
+	}
+
+	s.reserve(old.Index, pos, old)
+	return true
 }
 
 // allocate places a request using the resources of its victims.
