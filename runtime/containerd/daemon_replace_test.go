@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -61,6 +62,10 @@ func TestDaemonFollowsBinary(t *testing.T) {
 	stat, err := readStat(fmt.Sprintf("/proc/%d/stat", task.PID))
 	noError(t, err)
 	noError(t, syscall.Kill(stat.parent, syscall.SIGSTOP))
+	waitfor.Until(t, "the shim has stopped", func() bool { // its threads answer until one has handled the signal
+		_, state, _ := processStart(stat.parent)
+		return state == 'T'
+	})
 	if err := d.Maintain(t.Context()); err == nil || daemon.PID() != old {
 		t.Errorf("the daemon was replaced although a shim is stopped: %v", err)
 	}
