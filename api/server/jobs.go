@@ -94,7 +94,7 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKeepsIngressOptions(c.s.b.State.Snapshot(), job, req); err != nil {
+	if err := checkKeepsNewSettings(c.s.b.State.Snapshot(), job, req); err != nil {
 		return nil, err
 	}
 	pins, err := pinImages(c.s.b.State.Snapshot(), job, req.Pin)

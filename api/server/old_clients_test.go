@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -49,6 +50,29 @@ func TestOldClientCannotDropMiddlewares(t *testing.T) {
 			t.Errorf("with a job file, got %v", err)
 		}
 	})
+}
+
+func TestOldClientCannotDropReleaseSettings(t *testing.T) {
+	for name, set := range map[string]func(*state.TaskGroup){
+		"a schedule":                func(g *state.TaskGroup) { g.Schedule = &state.GroupSchedule{Cron: "0 3 * * *"} },
+		"update.snapshot":           func(g *state.TaskGroup) { g.Update.Snapshot = &[]string{"data"} },
+		"update.newer_images":       func(g *state.TaskGroup) { g.Update.NewerImages = state.NewerImagesIgnore },
+		"update.fall_back_together": func(g *state.TaskGroup) { g.Update.FallBackTogether = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := statetest.New(t, func(c *statetest.Cluster) { set(&c.Job.TaskGroups[0]) })
+			snap, stored := c.Snapshot(), c.Job
+
+			copied := &registerEnvelope{EnforceIndex: true}
+			dropped := &state.Job{Namespace: stored.Namespace, ID: stored.ID, TaskGroups: []state.TaskGroup{{}}}
+			if err := checkKeepsNewSettings(snap, dropped, copied); !strings.Contains(fmt.Sprint(err), name) {
+				t.Errorf("without the setting, got %v", err)
+			}
+			if err := checkKeepsNewSettings(snap, stored, copied); err != nil {
+				t.Errorf("with the setting, got %v", err)
+			}
+		})
+	}
 }
 
 func TestIngressTestNamesTheStoppedJob(t *testing.T) {

@@ -88,7 +88,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		job, warnings, err := c.parseJob(a.Job, "")
 		if err == nil {
 			err = errs.First(req.attachOrigin(snap, job),
-				checkKeepsIngressOptions(snap, job, &registerEnvelope{Job: a.Job, Submission: a.Submission}))
+				checkKeepsNewSettings(snap, job, &registerEnvelope{Job: a.Job, Submission: a.Submission}))
 		}
 		if err != nil {
 			return cmd, nil, err
