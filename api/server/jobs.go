@@ -229,6 +229,10 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 		if err := c.s.checkPlatforms(snap, job); err != nil {
 			return nil, err
 		}
+	}
+	stored := snap.Job(job.Namespace, job.ID)
+	runsScheduledGroup := stored != nil && stored.ScheduleOf != "" // the plan of a refused change would be empty
+	if job.RegionalCopy != nil || runsScheduledGroup {
 		if err := claimed.TryRegistrations([]*state.Job{job}, false, cmd.Time)[0]; err != nil {
 			return nil, err
 		}
@@ -241,8 +245,8 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	warnings = append(warnings, c.planWarnings(snap, job)...)
 	out := &api.JobPlanResponse{PlanView: *view, Warnings: append(warnings, c.s.b.Decider.Warnings(snap, job)...),
 		Pins: pins, NextRuns: nextRuns(job, c.s.date())}
-	if old := snap.Job(job.Namespace, job.ID); old != nil && !view.Changes() {
-		out.FinishedAt = snap.Date(snap.JobFinished(old))
+	if stored != nil && !view.Changes() {
+		out.FinishedAt = snap.Date(snap.JobFinished(stored))
 	}
 	c.describePlan(snap, out, job, nil)
 	return out, nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/agent/config"
@@ -55,5 +56,18 @@ func TestStopListsScheduledRuns(t *testing.T) {
 
 		h.pipe("", "job stop shop", 0, "drover job stop shop-report/")
 		h.pipe("", "job delete shop", 0, "drover job stop shop-report/")
+	})
+}
+
+func TestPlanRefusesChangeOfScheduledJob(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newReleaseCluster(t)
+		h.file("compose.yml", "{name: shop, services: {report: {image: app:1, x-drover: {schedule: '@daily'}}}}")
+		h.pipe("", "apply --wait -f $TMP/compose.yml", 0, "")
+
+		printed := h.must("job", "inspect", "shop-report")
+		h.pipe(printed, "job plan -", 0, "")
+		h.pipe(strings.Replace(printed, "@daily", "@hourly", 1), "job plan -", 255, `scheduled group of job "shop"`)
 	})
 }
