@@ -105,10 +105,15 @@ describe("the settings and data of an application", () => {
     };
     await runJob(cluster.url, "notes", { namespace: "shop", service, count: 0 });
 
-    for (const [name, text] of Object.entries({ notes: "the replicas are replaced", blog: "Nothing restarts" })) {
+    for (const [name, host, text] of [
+      ["notes", "notes", "the replicas are replaced"],
+      ["notes", "memo", "Nothing restarts"],
+      ["blog", "blog", "Nothing restarts"],
+    ]) {
       await open(name, "settings");
-      await page.getByRole("button", { name: `Remove… ${name}.example.com` }).click();
+      await page.getByRole("button", { name: `Remove… ${host}.example.com` }).click();
       await dialog().getByText(text).waitFor();
+      await page.keyboard.press("Escape");
     }
   });
 

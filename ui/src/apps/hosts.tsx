@@ -14,7 +14,7 @@ interface Route {
   host?: string;
   redirectsTo?: string;
   port?: string;
-  checkSendsHost: boolean; // a health check of the process has a Host header
+  checkHosts: string[]; // the Host headers of the process's health checks
 }
 
 function hostsOf(s: Service) {
@@ -25,9 +25,9 @@ function hostsOf(s: Service) {
 
 function routesOf(job: JobView, g: TaskGroup): Route[] {
   const services = [g, ...(g.Tasks ?? [])].flatMap((owner) => owner.Services ?? []);
-  const headers = services.flatMap((s) => s.Checks ?? []).flatMap((check) => Object.keys(check.Header ?? {}));
-  const checkSendsHost = headers.some((name) => name.toLowerCase() === "host");
-  const base = { job, group: g.Name, process: processName(job, g), checkSendsHost };
+  const headers = services.flatMap((s) => s.Checks ?? []).flatMap((check) => Object.entries(check.Header ?? {}));
+  const checkHosts = headers.flatMap(([name, values]) => (name.toLowerCase() === "host" ? (values ?? []) : []));
+  const base = { job, group: g.Name, process: processName(job, g), checkHosts };
   const routes = [
     ...[...new Set(services.flatMap(hostsOf))].map((host) => ({ ...base, host })),
     ...services.flatMap(({ Ingress: i }) =>
@@ -42,6 +42,12 @@ function routesOf(job: JobView, g: TaskGroup): Route[] {
 }
 
 const keyOf = (r: Route) => JSON.stringify([r.job.ID, r.group, r.host, r.port]);
+
+/** For a wildcard, a check sends the name with www. */
+function isSentByCheck({ host = "", checkHosts }: Route) {
+  const names = [host, host.replace(/^\*/, "www")].map((name) => name.toLowerCase());
+  return checkHosts.some((sent) => names.includes(sent.toLowerCase()));
+}
 
 /** A health check's Host header follows the host names, and a changed check replaces the replicas. */
 const restartNote = (mayChangeCheck: boolean) =>
@@ -68,8 +74,8 @@ export function Hosts(settings: Settings) {
                 subject={r.host}
                 summary={`Remove ${r.host}`}
                 command={deployCommand(settings.app, r.redirectsTo ? "remove-redirect" : "remove-host", r.host!)}
-                effect={`${r.process} gets no more requests for this name. ${restartNote(r.checkSendsHost)}`}
-                replaces={r.checkSendsHost ? [r.group] : []}
+                effect={`${r.process} gets no more requests for this name. ${restartNote(isSentByCheck(r))}`}
+                replaces={isSentByCheck(r) ? [r.group] : []}
                 run={() => changeSetting(r.job, { Group: r.group, RemoveHost: r.host })}
               />
             </span>
@@ -85,7 +91,7 @@ function AddHost({ settings, targets }: { settings: Settings; targets: Route[] }
   const host = values.host.trim();
   const to = targets.find((r) => keyOf(r) === values.target) ?? targets[0]!;
   const others = targets.filter((r) => r !== to && r.host && r.host === to.host).map((r) => r.process);
-  const mayChangeCheck = !to.host && settings.app.Origin === "deploy";
+  const mayChangeCheck = !to.host && settings.app.Origin === "deploy" && to.checkHosts.length > 0;
   const hint = to.host
     ? `It gets the paths, middlewares and HTTPS settings of ${to.host} in this process.`
     : "Anyone who can reach the ingress can connect. A public name gets a certificate from the cluster's ACME CA, " +
