@@ -39,8 +39,8 @@ func (e *editor) keepScaling(declared *state.Job) {
 }
 
 // keepResolved gives a parsed job what the current one received when it was registered: the namespace, the names of
-// a project's services, the default network modes and the digests of images. Resolving those again could replace tasks
-// that the user did not change.
+// a project's services, the default network modes, the denial of host volumes and the digests of images. Resolving
+// those again could replace tasks that the user did not change.
 func keepResolved(parsed, current *state.Job) {
 	*parsed = *projectnames.Keep(parsed, current)
 	parsed.Namespace = current.Namespace
@@ -59,6 +59,12 @@ func keepResolved(parsed, current *state.Job) {
 				g.Networks = make([]state.Network, 1)
 			}
 			g.Networks[0].Mode = cmp.Or(g.Networks[0].Mode, now.Networks[0].Mode)
+		}
+		for label, r := range g.Volumes {
+			if stored := now.Volumes[label]; stored.Source == r.Source && stored.Create == r.Create {
+				r.NoHostVolume = stored.NoHostVolume
+				g.Volumes[label] = r
+			}
 		}
 		for i := range now.Tasks {
 			if t := g.Task(now.Tasks[i].Name); t != nil && t.Config != nil {

@@ -48,3 +48,20 @@ func TestFileOfAProjectIsEdited(t *testing.T) {
 		"web scoped=":          {"not finalized": func(c *st.Cluster) { c.Level = 6 }},
 	})
 }
+
+// A token such as ci may not mount host volumes, which the cluster records in the job but not in its file.
+func TestFileOfAConfinedJobIsEdited(t *testing.T) {
+	old := apply(t, shop(t), settings{Volume: "/data"})
+	old.Job.DenyHostVolumes([]string{"shop-data"})
+	if len(old.Job.DeniedHostVolumes()) == 0 {
+		t.Fatal("no host volume is denied")
+	}
+
+	next := apply(t, old, settings{Image: "shop:2"})
+	wantChanges(t, old, next, "image=shop:2")
+
+	want := strings.Replace(old.Submission.Source, "shop:1", "shop:2", 1)
+	if next.Submission == nil || next.Submission.Source != want {
+		t.Errorf("the file is %+v, with the warnings %q", next.Submission, next.Warnings)
+	}
+}
