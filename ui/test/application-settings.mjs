@@ -104,10 +104,17 @@ describe("the settings and data of an application", () => {
       Checks: [{ Type: "http", Path: "/", Interval: 10e9, Timeout: 2e9, Header: { Host: ["notes.example.com"] } }],
     };
     await runJob(cluster.url, "notes", { namespace: "shop", service, count: 0 });
+    const alone = {
+      Name: "pad",
+      Ingress: { Hosts: ["pad.example.com"], TLS: "off" },
+      Checks: [{ ...service.Checks[0], Header: { Host: ["pad.example.com"] } }],
+    };
+    await runJob(cluster.url, "pad", { namespace: "shop", service: alone, count: 0 });
 
     for (const [name, host, text] of [
       ["notes", "notes", "the replicas are replaced"],
       ["notes", "memo", "Nothing restarts"],
+      ["pad", "pad", "Nothing restarts"], // the check keeps the last name
       ["blog", "blog", "Nothing restarts"],
     ]) {
       await open(name, "settings");

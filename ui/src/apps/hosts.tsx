@@ -43,10 +43,11 @@ function routesOf(job: JobView, g: TaskGroup): Route[] {
 
 const keyOf = (r: Route) => JSON.stringify([r.job.ID, r.group, r.host, r.port]);
 
-/** For a wildcard, a check sends the name with www. */
-function isSentByCheck({ host = "", checkHosts }: Route) {
-  const names = [host, host.replace(/^\*/, "www")].map((name) => name.toLowerCase());
-  return checkHosts.some((sent) => names.includes(sent.toLowerCase()));
+/** Reports whether a check sends a route's name, and would get another one. For a wildcard, it sends www. */
+function removalChangesCheck(route: Route, named: Route[]) {
+  const names = [route.host!, route.host!.replace(/^\*/, "www")].map((name) => name.toLowerCase());
+  const remains = (r: Route) => r !== route && r.job === route.job && r.group === route.group && !r.redirectsTo;
+  return named.some(remains) && route.checkHosts.some((sent) => names.includes(sent.toLowerCase()));
 }
 
 /** A health check's Host header follows the host names, and a changed check replaces the replicas. */
@@ -56,6 +57,7 @@ const restartNote = (mayChangeCheck: boolean) =>
 export function Hosts(settings: Settings) {
   const routes = settings.jobs.flatMap((job) => (job.TaskGroups ?? []).flatMap((g) => routesOf(job, g)));
   const named = routes.filter((r) => r.host);
+  const changesCheck = (r: Route) => removalChangesCheck(r, named);
   const targets = [...named.filter((r) => !r.redirectsTo), ...routes.filter((r) => !r.host)];
   return (
     <Panel title="Host names" end={targets.length > 0 && <AddHost settings={settings} targets={targets} />}>
@@ -74,8 +76,8 @@ export function Hosts(settings: Settings) {
                 subject={r.host}
                 summary={`Remove ${r.host}`}
                 command={deployCommand(settings.app, r.redirectsTo ? "remove-redirect" : "remove-host", r.host!)}
-                effect={`${r.process} gets no more requests for this name. ${restartNote(isSentByCheck(r))}`}
-                replaces={isSentByCheck(r) ? [r.group] : []}
+                effect={`${r.process} gets no more requests for this name. ${restartNote(changesCheck(r))}`}
+                replaces={changesCheck(r) ? [r.group] : []}
                 run={() => changeSetting(r.job, { Group: r.group, RemoveHost: r.host })}
               />
             </span>
