@@ -52,6 +52,7 @@ func (h *history) checkSearch(s *search, reqs []request) {
 			home = s.fleet.position(r.stop.NodeID)
 			s.layout.add(group, home, -1)
 		}
+		s.slot = r.index + 1 // it may use its own reservation
 		_, best := s.slowBest(r)
 		slow, fits := make([]float64, nodes), make([]bool, nodes)
 		for n := range slow {
