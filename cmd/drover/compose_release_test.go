@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/tier"
 )
 
@@ -69,5 +70,32 @@ func TestPlanRefusesChangeOfScheduledJob(t *testing.T) {
 		printed := h.must("job", "inspect", "shop-report")
 		h.pipe(printed, "job plan -", 0, "")
 		h.pipe(strings.Replace(printed, "@daily", "@hourly", 1), "job plan -", 255, `scheduled group of job "shop"`)
+	})
+}
+
+// The first apply by a ci token creates a version of a job with a volume, even if its file is unchanged.
+func TestRevertSkipsUnchangedApplyOfCI(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a job three times")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t, func(c *config.Config) { c.Drivers.Enabled = []string{"containerd"} }).ready()
+		h.pipe("name: app:1", "image import -", 0, "Imported")
+		ci, err := h.api.CreateACLToken(t.Context(), &api.ACLTokenRequest{Name: "ci", Policies: []string{"ci"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		file := h.must("deploy", "app:1", "--volume", "/data", "--env", "THEME=light", "--print")
+		const apply = "apply --wait --stack shop -f $TMP/app.hcl"
+		for _, theme := range []string{"light", "dark"} {
+			h.file("app.hcl", strings.Replace(file, "light", theme, 1))
+			h.pipe("", apply, 0, "")
+		}
+		admin := h.token
+		h.token = ci.SecretID
+		h.pipe("", apply, 0, "Updated")
+
+		h.token = admin
+		h.pipe("", "stack revert shop --yes", 0, "to version 0")
+		h.pipe("", "job inspect app", 0, "light")
 	})
 }

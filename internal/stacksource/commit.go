@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/internal/jobchange"
 	"github.com/drover-io/drover/state"
 )
 
@@ -53,7 +54,7 @@ func MatchingCommit(snap *state.Snapshot, namespace string, jobs []state.StackJo
 			return a == b
 		}
 		x, y := snap.JobVersion(namespace, a.ID, a.Version), snap.JobVersion(namespace, b.ID, b.Version)
-		return x != nil && y != nil && imageupdate.WithoutDigests(x).SpecEqual(imageupdate.WithoutDigests(y))
+		return x != nil && y != nil && specifiesSame(x, y)
 	}
 
 	for _, v := range all {
@@ -62,4 +63,10 @@ func MatchingCommit(snap *state.Snapshot, namespace string, jobs []state.StackJo
 		}
 	}
 	return ""
+}
+
+// specifiesSame reports whether two versions of a job differ only in what the cluster adds to its file.
+func specifiesSame(a, b *state.Job) bool {
+	written := func(j *state.Job) *state.Job { return jobchange.WithoutConfinement(imageupdate.WithoutDigests(j)) }
+	return written(a).SpecEqual(written(b))
 }

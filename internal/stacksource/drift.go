@@ -3,7 +3,6 @@ package stacksource
 import (
 	"fmt"
 
-	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/state"
 )
 
@@ -95,7 +94,7 @@ func (m *member) describeChange() string {
 		return "was replaced"
 	case is == was, is.AutoReverted() && is.Version == was.Version+1:
 		return ""
-	case imageupdate.WithoutDigests(was).SpecEqual(imageupdate.WithoutDigests(is)):
+	case specifiesSame(was, is):
 		return ""
 	}
 	return "was changed"

@@ -15,6 +15,14 @@ func job(id, image string, count int) *state.Job {
 		}}}}
 }
 
+func withVolume(confined bool) *state.Job {
+	j := job("db", "db:1", 1)
+	j.TaskGroups[0].Volumes = map[string]state.VolumeRequest{
+		"data": {Type: "host", Source: "data", NoHostVolume: confined},
+	}
+	return j
+}
+
 func TestDrift(t *testing.T) {
 	pinned := func(digit string) string { return "app:1@sha256:" + strings.Repeat(digit, 64) }
 	run := func(t *testing.T, snap *state.Snapshot, cmd state.Command) *state.Snapshot {
@@ -30,7 +38,7 @@ func TestDrift(t *testing.T) {
 	base = run(t, base, state.PutStackSource{Namespace: "default", Name: "shop", Sealed: []byte("x"), DataKey: "k"})
 	base = run(t, base, state.ApplyJobs{
 		Namespace: "default", Stack: "shop",
-		Jobs:   []state.AppliedJob{{Job: job("web", pinned("a"), 1)}, {Job: job("db", "db:1", 1)}},
+		Jobs:   []state.AppliedJob{{Job: job("web", pinned("a"), 1)}, {Job: withVolume(false)}},
 		Source: &state.SourceApply{Term: base.LeadTerm(), SettingsIndex: base.Index()},
 	})
 	register := func(j *state.Job) state.Command { return state.RegisterJob{Job: j} }
@@ -42,6 +50,7 @@ func TestDrift(t *testing.T) {
 		want string
 	}{
 		"digest":    {register(job("web", pinned("b"), 1)), ""},
+		"confined":  {register(withVolume(true)), ""},
 		"other job": {register(job("other", "app:1", 1)), ""},
 		"tag":       {register(job("web", "app:2", 1)), `job "web" was changed`},
 		"count":     {register(job("web", pinned("a"), 2)), `job "web" was changed`},

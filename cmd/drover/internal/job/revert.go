@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +11,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/health/verdict"
+	"github.com/drover-io/drover/internal/jobchange"
 	"github.com/drover-io/drover/state"
 )
 
@@ -221,16 +220,10 @@ func becameHealthy(r *state.Rollout) bool {
 }
 
 func withoutCounts(j *state.Job) *state.Job {
-	out := *j
+	out := jobchange.WithoutConfinement(j)
 	out.RegionalCopy = nil // changes with the counts of other regions
-	out.TaskGroups = slices.Clone(j.TaskGroups)
 	for i := range out.TaskGroups {
-		g := &out.TaskGroups[i]
-		g.Count, g.Volumes = 0, maps.Clone(g.Volumes)
-		for label, r := range g.Volumes {
-			r.NoHostVolume = false // scaling with a confined token sets it
-			g.Volumes[label] = r
-		}
+		out.TaskGroups[i].Count = 0
 	}
-	return &out
+	return out
 }

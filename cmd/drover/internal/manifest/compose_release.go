@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/internal/jobchange"
 	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -84,33 +85,47 @@ func checkDefaultRevert(ctx context.Context, c *api.Client, stack *api.StackView
 }
 
 // previousVersion returns the version that a stack is reverted to by default. It skips the releases and the
-// automatic updates that did not succeed.
+// automatic updates that did not succeed, and the versions that a confined token has only applied again.
 func previousVersion(ctx context.Context, c *api.Client, stack *api.StackView) (*uint64, error) {
-	unreleased := map[state.StackJob]bool{}
+	jobs := map[state.StackJob]*state.Job{}
 	for _, j := range stack.Jobs {
-		if j.Type != state.JobTypeService {
-			continue
-		}
-
 		history, _, err := c.JobVersions(ctx, j.ID, api.QueryOptions{Namespace: stack.Namespace})
 		if err != nil {
 			return nil, err
 		}
 		for _, v := range history.Versions {
-			r, mayBeSkipped := v.Rollout, verdict.IsRelease(v) || v.UpdatesImages()
-			if mayBeSkipped && r != nil && r.Status != state.RolloutSuccessful && !r.Proven {
-				unreleased[state.StackJob{ID: v.ID, Version: v.Version}] = true
-			}
+			jobs[state.StackJob{ID: v.ID, Version: v.Version}] = v
 		}
 	}
 
+	failed := func(j state.StackJob) bool { return isUnreleased(jobs[j]) }
+	same := func(a, b state.StackJob) bool { return a == b || differsOnlyInConfinement(jobs[a], jobs[b]) }
+	newest := stack.Versions[0].Jobs
 	for _, v := range stack.Versions[1:] {
-		if !slices.ContainsFunc(v.Jobs, func(j state.StackJob) bool { return unreleased[j] }) {
+		appliedAgain := !slices.Equal(v.Jobs, newest) && slices.EqualFunc(v.Jobs, newest, same)
+		if !appliedAgain && !slices.ContainsFunc(v.Jobs, failed) {
 			return &v.Version, nil
 		}
 	}
 	return nil, fmt.Errorf("cannot revert stack %q: no earlier release has succeeded\n  To deploy one anyway, name "+
 		"its version with --to", stack.Name)
+}
+
+// differsOnlyInConfinement is false if either job is nil.
+func differsOnlyInConfinement(a, b *state.Job) bool {
+	if a == nil || b == nil || a.SpecEqual(b) {
+		return false
+	}
+	return jobchange.WithoutConfinement(a).SpecEqual(jobchange.WithoutConfinement(b))
+}
+
+// isUnreleased reports whether a job, which may be nil, is a release or an automatic update that has not succeeded.
+func isUnreleased(j *state.Job) bool {
+	if j == nil || j.Type != state.JobTypeService || j.Rollout == nil {
+		return false
+	}
+	succeeded := j.Rollout.Status == state.RolloutSuccessful || j.Rollout.Proven
+	return !succeeded && (verdict.IsRelease(j) || j.UpdatesImages())
 }
 
 // withScheduledRunning returns a request in which each scheduled group has an allocation, so that its plan has a node

@@ -31,7 +31,7 @@ func TestRevertSkipsFailedReleases(t *testing.T) {
 				Version: n, Jobs: []state.StackJob{{ID: "shop", Version: n}},
 			})
 			history.Versions = append(history.Versions, &state.Job{
-				ID: "shop", Version: n, Rollout: &state.Rollout{Status: status},
+				ID: "shop", Type: state.JobTypeService, Version: n, Rollout: &state.Rollout{Status: status},
 				TaskGroups: []state.TaskGroup{{Update: state.UpdateStrategy{FallBackTogether: tc.isRelease}}},
 			})
 		}
