@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 )
 
@@ -171,7 +170,7 @@ func checkWideName(name, forbidden string) error {
 			return errors.New("must not contain a space")
 		case r == utf8.RuneError && !strings.HasPrefix(name[i:], string(utf8.RuneError)):
 			return errors.New("must be valid UTF-8")
-		case strings.ContainsRune(forbidden, r), !unicode.IsPrint(r):
+		case strings.ContainsRune(forbidden, r), !isPrintable(r):
 			return fmt.Errorf("must not contain %q", r)
 		}
 	}

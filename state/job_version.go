@@ -56,7 +56,7 @@ func CheckVersionTag(name string) string {
 		return fmt.Sprintf("the tag name must be at most %d bytes, got %d", maxNameBytes, len(name))
 	case strings.Trim(name, "0123456789") == "":
 		return fmt.Sprintf("%q would be mistaken for a version number", name)
-	case strings.ContainsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }):
+	case strings.ContainsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || !isPrintable(r) }):
 		return fmt.Sprintf("the tag name must not contain spaces or control characters, got %q", name)
 	}
 	return ""
