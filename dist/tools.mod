@@ -1,7 +1,7 @@
 // Tools whose dependencies must not change those of the product. Use with `go tool -modfile=dist/tools.mod`.
 module github.com/drover-io/drover
 
-go 1.26.6
+go 1.27.0
 
 tool (
 	golang.org/x/vuln/cmd/govulncheck

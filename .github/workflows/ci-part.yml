@@ -27,13 +27,13 @@ jobs:
       - uses: actions/setup-go@v5
         id: go
         with:
-          go-version: "1.26.x"
+          go-version: "1.27.x"
           check-latest: true
           cache: false
 
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
 
       # Each part compiles different code. Go itself removes the entries that it has not used for five days.
       - uses: actions/cache/restore@v4

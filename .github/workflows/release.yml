@@ -37,13 +37,13 @@ jobs:
       # The newest patch has the standard library's security fixes. go.mod names only the oldest that works.
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26.x"
+          go-version: "1.27.x"
           check-latest: true
           cache: false
 
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
 
       - name: Build
         run: make release VERSION="${GITHUB_REF_NAME#v}"

@@ -1,6 +1,6 @@
 module github.com/drover-io/drover/e2e/nomadclient
 
-go 1.26.0
+go 1.27.0
 
 require github.com/hashicorp/nomad/api v0.0.0-20261016150620-df630b26e78a
 

@@ -419,13 +419,13 @@ func TestTransfersAreAuthorizedPerVolume(t *testing.T) {
 
 func TestInvalidVolumeBlocks(t *testing.T) {
 	for body, want := range map[string]string{
-		`capacity = 1`:                    "must be between 16 and",
-		`replicas = 9`:                    "8",
-		`replication_interval = "1ms"`:    "must be between 1s and",
-		`at = "noon"`:                     "latest",
-		`at = "latest";capacity = "1GiB"`: "read-only snapshot",
-		`snapshot {;keep = 2;}`:           "set exactly one of every",
-		`snapshot {;cron = "often";}`:     "cron",
+		`capacity = 1`:                                        "must be between 16 and",
+		`replicas = 9`:                                        "8",
+		`replication_interval = "1ms"`:                        "must be between 1s and",
+		`at = "noon"`:                                         "latest",
+		`at = "latest";capacity = "1GiB"`:                     "read-only snapshot",
+		`snapshot {;keep = 2;}`:                               "set exactly one of every",
+		`snapshot {;cron = "often";}`:                         "cron",
 		`snapshot { every = "1h" };snapshot { every = "1h" }`: "repeats an earlier schedule",
 	} {
 		w := newWorld(t)
