@@ -62,9 +62,9 @@ func referencePages(root *cobra.Command) map[string]string {
 			pages[name] = page.String()
 		}
 	}
-	fmt.Fprintf(&index, "\n## Global flags\n\n```text\n%s```\n", root.PersistentFlags().FlagUsages())
+	fmt.Fprintf(&index, "\n## Global flags\n\n```text\n%s```\n", flagUsages(root.PersistentFlags()))
 	fmt.Fprintf(&index, "\n## Common flags\n\nEach command lists the ones that it accepts.\n\n```text\n%s```\n",
-		commonFlags(root).FlagUsages())
+		flagUsages(commonFlags(root)))
 	pages["README.md"] = index.String()
 	return pages
 }
@@ -150,7 +150,7 @@ func writeFlags(w *strings.Builder, cmd *cobra.Command) {
 	})
 
 	if own.HasFlags() {
-		fmt.Fprintf(w, "Flags:\n\n```text\n%s```\n\n", own.FlagUsages())
+		fmt.Fprintf(w, "Flags:\n\n```text\n%s```\n\n", flagUsages(own))
 	}
 	if len(names) > 0 {
 		fmt.Fprintf(w, "[Common flags](README.md#common-flags): %s\n\n", strings.Join(names, ", "))

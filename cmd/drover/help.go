@@ -8,6 +8,7 @@ import (
 	"text/template"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
@@ -25,10 +26,10 @@ Examples:
   .HasAvailableLocalFlags .HasParent}}
 
 Flags:
-{{.LocalNonPersistentFlags.FlagUsages | trim}}{{end}}{{if not .HasParent}}
+{{flags .LocalNonPersistentFlags}}{{end}}{{if not .HasParent}}
 
 Global flags:
-{{.PersistentFlags.FlagUsages | trim}}{{else if not (index .Annotations "offline")}}
+{{flags .PersistentFlags}}{{else if not (index .Annotations "offline")}}
 
 Global flags (see "drover --help"):
   --address --namespace -A --region --token --context --no-color --force-color{{end}}{{if .HasAvailableSubCommands}}
@@ -130,11 +131,31 @@ func writeUsage(cmd *cobra.Command) error {
 		}
 		return section(cmd, "Commands:", subcommandNames(cmd, "")...)
 	}
-	trim := func(text string) string { return strings.TrimRight(text, " \n") }
+	flags := func(set *pflag.FlagSet) string { return strings.TrimRight(flagUsages(set), " \n") }
 
-	t, err := template.New("usage").Funcs(template.FuncMap{"commands": commands, "trim": trim}).Parse(usageTemplate)
+	t, err := template.New("usage").Funcs(template.FuncMap{"commands": commands, "flags": flags}).Parse(usageTemplate)
 	if err != nil {
 		return err
 	}
 	return t.Execute(cmd.OutOrStderr(), cmd)
 }
+
+// flagUsages is like set.FlagUsages, but does not append [=true|false] to every boolean flag.
+func flagUsages(set *pflag.FlagSet) string {
+	plain := pflag.NewFlagSet("", pflag.ContinueOnError)
+	plain.SortFlags = set.SortFlags
+	set.VisitAll(func(f *pflag.Flag) {
+		shown := *f
+		if f.Value.Type() == "bool" {
+			shown.Value = plainBool{f.Value}
+		}
+		plain.AddFlag(&shown)
+	})
+	return plain.FlagUsages()
+}
+
+// plainBool is a boolean flag that pflag prints without its values.
+type plainBool struct{ pflag.Value }
+
+func (plainBool) Type() string     { return "boolfunc" }
+func (plainBool) IsBoolFlag() bool { return true }
