@@ -134,6 +134,9 @@ func (n *candidateNode) grants(spec *groupSpec) []grant {
 			}
 		}
 	}
+	for _, a := range vacated { // it would stop for spec, and not to let other slots grow
+		left.take(footprintOf(a))
+	}
 
 	for i := range all {
 		g := &all[i]
@@ -144,9 +147,6 @@ func (n *candidateNode) grants(spec *groupSpec) []grant {
 		}
 	}
 
-	for _, a := range vacated { // it would stop for spec, and not to let other slots grow
-		left.take(footprintOf(a))
-	}
 	for i := range all {
 		all[i].grow(&left)
 	}
