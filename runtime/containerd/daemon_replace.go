@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
+	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
@@ -99,8 +100,13 @@ func probeShims(ctx context.Context, s *session) error {
 
 	for _, id := range ids {
 		ctx, cancel := context.WithTimeout(ctx, shimProbeTimeout)
-		_, err := s.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: id})
+		task, err := s.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: id})
 		cancel()
+
+		// containerd reports its own timeout as a status, and not as an error.
+		if err == nil && task.Process.GetStatus() == tasktypes.Status_UNKNOWN {
+			err = errors.New("its status is unknown")
+		}
 		if err != nil && !errdefs.IsNotFound(errgrpc.ToNative(err)) {
 			return fmt.Errorf("the shim of allocation %.8s does not respond: %w", id, err)
 		}
