@@ -39,7 +39,10 @@ func TestInitProcessStartsEarly(t *testing.T) {
 			n, _ := strconv.Atoi(string(m[1])) // only digits
 			allocated += n
 		}
-		const limit = 300_000 // all packages together allocate about twenty times as much
+
+		// Of these, 300 KB are the runtime's list of all types, which it builds for encoding/gob or encoding/json. All
+		// packages together allocate about ten times the limit.
+		const limit = 600_000
 		if allocated == 0 || allocated > limit {
 			t.Errorf("packages allocated %d bytes before %q ran, want 1 to %d:\n%s", allocated, args, limit, out)
 		}
