@@ -19,6 +19,7 @@ const (
 
 // GenerateKey returns a new age identity (AGE-SECRET-KEY-1…), which is secret, and its recipient (age1…).
 func GenerateKey() (identity, recipient string, err error) {
+	//lint:ignore SA1019 every version of sops that reads age keys can encrypt for an X25519 recipient
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", "", fmt.Errorf("generate an age key: %w", err)
