@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -147,9 +148,33 @@ func (r *request) forward(w http.ResponseWriter, req *http.Request) {
 		transport = fallbackTransport{transport, tunnelTransport{r, f}}
 	}
 
+	if req.ContentLength != 0 {
+		req.Body = &lentBody{source: req.Body}
+	}
 	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: transport, BufferPool: r.proxy.transports,
 		ModifyResponse: r.checkResponse, ErrorHandler: r.handleError, ErrorLog: r.proxy.discardLog}
 	p.ServeHTTP(w, req)
+}
+
+// lentBody is a request body whose Close only ends the reading. ReverseProxy closes the body before the response is
+// flushed, and the Close of net/http would first wait for up to 256 KiB more from the client.
+type lentBody struct {
+	source io.Reader
+	closed atomic.Bool
+}
+
+// Read fails after Close, because the transport may still call it when the handler has returned.
+func (b *lentBody) Read(p []byte) (int, error) {
+	if b.closed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	return b.source.Read(p)
+}
+
+// Close implements io.Closer.
+func (b *lentBody) Close() error {
+	b.closed.Store(true)
+	return nil
 }
 
 // checkResponse rejects a status that net/http parses, but cannot send without a panic. It also lets an upload continue

@@ -55,6 +55,7 @@ func newSimSite(t *testing.T, service http.HandlerFunc) *simSite {
 		_ = backend.Close()
 		s.net.Close()
 		wg.Wait()
+		time.Sleep(time.Second) // net/http waits before it closes a connection with an unread body
 	})
 	return s
 }
@@ -129,6 +130,23 @@ func TestSlowBodies(t *testing.T) {
 				t.Errorf("got %s: %s", r.Status, text)
 			}
 		})
+	}
+}
+
+func TestEarlyResponseDoesNotWaitForTheUpload(t *testing.T) {
+	s := newSite(t, state.Route{})
+	s.setEndpoints(s.rawEndpoint(func(c net.Conn, in *bufio.Reader) {
+		readHead(in)
+		fmt.Fprint(c, "HTTP/1.1 413 Content Too Large\r\nContent-Length: 2\r\n\r\nno")
+		_, _ = io.Copy(io.Discard, in) // until the proxy or the test ends the connection
+	}))
+
+	for _, rest := range []string{"Content-Length: 100000\r\n\r\nx", "Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n"} {
+		_, in := s.open("POST / HTTP/1.1\r\nHost: a\r\n" + rest) // its deadline precedes stallTimeout
+		resp, err := http.ReadResponse(in, nil)
+		if err != nil || resp.StatusCode != http.StatusRequestEntityTooLarge {
+			t.Fatalf("%q: got %v, %v", rest, resp, err)
+		}
 	}
 }
 
