@@ -153,6 +153,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	if err := c.checkNamespace(job.Namespace); err != nil {
 		return nil, nil, err
 	}
+	origin.KeepCompressed(job, c.s.b.State.Snapshot().Job(job.Namespace, job.ID))
 	if err := errs.First(c.checkMounts(job), c.checkCSI(job), c.s.b.State.Snapshot().CheckRouters(job)); err != nil {
 		return nil, nil, err
 	}

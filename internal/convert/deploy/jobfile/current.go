@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/network/projectnames"
 	"github.com/drover-io/drover/state"
 )
@@ -39,9 +40,10 @@ func (e *editor) keepScaling(declared *state.Job) {
 }
 
 // keepResolved gives a parsed job what the current one received when it was registered: the namespace, the names of
-// a project's services, the default network modes, the denial of host volumes and the digests of images. Resolving
-// those again could replace tasks that the user did not change.
+// a project's services, the default network modes, the denial of host volumes, the compressed form of files and the
+// digests of images. Resolving those again could replace tasks that the user did not change.
 func keepResolved(parsed, current *state.Job) {
+	origin.KeepCompressed(parsed, current)
 	*parsed = *projectnames.Keep(parsed, current)
 	parsed.Namespace = current.Namespace
 	if state.PoolOf(parsed.NodePool) == state.NodePoolDefault {
