@@ -35,10 +35,10 @@ import (
 
 const (
 	// saveInterval is the minimum time between writes of a changing table. The cached table may be stale, because the
-	// servers update it after a restart. The wait is also at least saveWaitFactor times the duration of the last write,
-	// which limits the cost for large tables.
-	saveInterval   = 2 * time.Second
-	saveWaitFactor = 100
+	// servers update it after a restart.
+	saveInterval = 2 * time.Second
+	// saveWaitPerByte extends that time with the size of the file, which limits the cost for large tables.
+	saveWaitPerByte = 10 * time.Microsecond
 	// deadNodeInterval is how often gossip is checked for dead nodes while no server is reachable.
 	deadNodeInterval = time.Second
 	// unsupportedRetry is the retry delay for servers that do not support the request yet.
@@ -400,7 +400,6 @@ func (t *Table) saveLoop(ctx context.Context) {
 		t.mu.Unlock()
 		changed := cached.Table != last.Table || !maps.Equal(cached.Verified, last.Verified)
 		if changed && cached.Table != nil {
-			start := time.Now()
 			err := writeTable(t.cfg.File, cached)
 			if err == nil {
 				last = cached
@@ -408,12 +407,22 @@ func (t *Table) saveLoop(ctx context.Context) {
 				t.cfg.Logger.Warn("cannot cache the service table on disk; retrying", "error", err)
 			}
 			failing = err != nil
-			wait = max(saveInterval, saveWaitFactor*time.Since(start))
+			wait = saveWait(t.cfg.File)
 		}
 		if done {
 			return
 		}
 	}
+}
+
+// saveWait returns the time until the next write. It does not depend on how long the last one took, because one slow
+// write would then keep new routes out of the cache for minutes.
+func saveWait(path string) time.Duration {
+	info, err := os.Stat(path)
+	if err != nil { // the write has failed
+		return saveInterval
+	}
+	return max(saveInterval, time.Duration(info.Size())*saveWaitPerByte)
 }
 
 func writeTable(path string, cached tableFile) error {

@@ -236,6 +236,18 @@ func TestSaveReplacesTemporaryFileOfKilledAgent(t *testing.T) {
 	}
 }
 
+func TestSaveWaitDependsOnTheSize(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "table")
+	for size, want := range map[int]time.Duration{1000: 2 * time.Second, 1_000_000: 10 * time.Second} {
+		if err := os.WriteFile(file, make([]byte, size), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := saveWait(file); got != want {
+			t.Errorf("%d bytes: got %s, want %s", size, got, want)
+		}
+	}
+}
+
 func TestFailedSaveIsRetried(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "table")
