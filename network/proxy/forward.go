@@ -149,22 +149,22 @@ func (r *request) forward(w http.ResponseWriter, req *http.Request) {
 	}
 
 	if req.ContentLength != 0 {
-		req.Body = &lentBody{source: req.Body}
+		req.Body = &noCloseBody{source: req.Body}
 	}
 	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: transport, BufferPool: r.proxy.transports,
 		ModifyResponse: r.checkResponse, ErrorHandler: r.handleError, ErrorLog: r.proxy.discardLog}
 	p.ServeHTTP(w, req)
 }
 
-// lentBody is a request body whose Close only ends the reading. ReverseProxy closes the body before the response is
+// noCloseBody is a request body whose Close only ends the reading. ReverseProxy closes it before the response is
 // flushed, and the Close of net/http would first wait for up to 256 KiB more from the client.
-type lentBody struct {
+type noCloseBody struct {
 	source io.Reader
 	closed atomic.Bool
 }
 
 // Read fails after Close, because the transport may still call it when the handler has returned.
-func (b *lentBody) Read(p []byte) (int, error) {
+func (b *noCloseBody) Read(p []byte) (int, error) {
 	if b.closed.Load() {
 		return 0, http.ErrBodyReadAfterClose
 	}
@@ -172,7 +172,7 @@ func (b *lentBody) Read(p []byte) (int, error) {
 }
 
 // Close implements io.Closer.
-func (b *lentBody) Close() error {
+func (b *noCloseBody) Close() error {
 	b.closed.Store(true)
 	return nil
 }
