@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 
 # The newest release is enough, because each was compared with the one before it. See also "Renamed Go identifiers" in
 # docs/reference/upgrading-older.md.
-[ $# -gt 0 ] || set -- 1b5315fa
+[ $# -gt 0 ] || set -- 6b5ec361a
 # Constants whose value may increase from one release to the next.
 growing="./state.MaxLevel ./state.FormatVersion"
 

@@ -14,7 +14,8 @@ func TestAgentFilterCoversEveryLevel(t *testing.T) {
 		feature.Pods:   {FailOnTimeout: true},
 		feature.Docker: {Tasks: []state.Task{{Config: map[string]any{"docker_defaults": true}}}},
 
-		feature.KeepLost: nil,
+		feature.KeepLost:       nil,
+		feature.GrowingVolumes: nil,
 	}
 
 	for level := feature.Pods; level <= state.MaxLevel; level++ {

@@ -286,7 +286,7 @@ func checkExcludesOlderAgents(t *testing.T, f jobField, g *TaskGroup) {
 
 // TestReleasedLevelsGainNoJobFields checks that a new field gets a new level. Update the constants after a release.
 func TestReleasedLevelsGainNoJobFields(t *testing.T) {
-	const releasedLevel, releasedFields = 6, 420
+	const releasedLevel, releasedFields = 7, 433
 
 	count := 0
 	for _, entry := range jobFields {

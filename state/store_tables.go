@@ -8,7 +8,7 @@ import (
 
 // MaxLevel is the highest feature level that this version supports. A new field or kind of command requires a new
 // level. Package internal/feature lists what each level adds.
-const MaxLevel = 7
+const MaxLevel = 8
 
 // oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.
 const oldestNodeLevel = 3

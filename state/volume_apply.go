@@ -38,6 +38,9 @@ func (c CreateVolume) info() commandInfo {
 		if c.Volume.Unfilled {
 			s.level = feature.Docker
 		}
+		if p := c.Volume.Pool; p != nil && p.Grows {
+			s.level = feature.GrowingVolumes
+		}
 	}
 	return s
 }

@@ -220,6 +220,7 @@ func (t *tx) initPoolVolume(v *Volume) error {
 	}
 	v.NodeID, v.Copy = v.Copy.NodeID, nil
 	v.Pool = poolvolume.New(p.ID, p.CapacityMB, p.Policy, v.NodeID, t.poolStep())
+	v.Pool.Grows = p.Grows && t.next.meta.Level >= feature.GrowingVolumes
 	if p.Adopted { // the image has its space already, and only a volume can be deleted to free it
 		return nil
 	}

@@ -6,7 +6,7 @@
 // # Adding a level
 //
 // A released level never gains a command, field or meaning, because its servers would reject the entry or apply it
-// differently. Level 6 is released, and additions go into level 7. Only the first addition after a release needs
+// differently. Level 7 is released, and additions go into level 8. Only the first addition after a release needs
 // steps 1 and 6:
 //
 //  1. Raise MaxLevel in state/store_tables.go. All additions until the next release share that level.
@@ -18,7 +18,7 @@
 //     until the level rises.
 //  5. If stored rows must change when the level rises, extend migrate in state/store_meta.go.
 //  6. List the level in sched/filter_agent_test.go. Name it in docs/operate/upgrading.md, and describe what changes for
-//     operators in docs/operate/upgrading-steps.md and internal/upgrade/notice.
+//     operators in CHANGELOG.md.
 //
 // After a release, update the level above and TestReleasedLevelsGainNoJobFields in package state, and follow the
 // checklist in dist/README.md, which records the release's logs.

@@ -137,3 +137,14 @@ const (
 	StackSources    = 7 // a stack follows a directory of a Git repository
 	SystemPlacement = 7 // a system job is deployed when only its constraints change
 )
+
+// Level 8 adds the fields and behavior marked "from level 8 on".
+const (
+	BackupDefaults    = 8 // a new cluster takes snapshots of its state, and data without a backup is a problem
+	ConsistentBackups = 8 // a backup records whether a directory changed while it was read
+	DefaultSnapshots  = 8 // pool volumes get a daily snapshot, and one before each update of a writer
+	GrowingVolumes    = 8 // a new volume without a size is a pool volume that its node grows
+	KeptImageVolumes  = 8 // an image's VOLUME in a service with one replica is a volume
+	UndoDelete        = 8 // a deleted volume can be adopted again for a week
+	VolumeConversion  = 8 // the leader converts directories, and stops and starts their jobs for that
+)

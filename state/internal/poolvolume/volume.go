@@ -50,6 +50,9 @@ type PoolVolume struct {
 	ImageFound bool `json:",omitempty"`
 	// Adopted is set if the volume was made from an orphaned image. From level 5 on.
 	Adopted bool `json:",omitempty"`
+	// Grows is set if no capacity was stated. The primary then grows the image as it fills, and CapacityMB follows.
+	// From level 8 on.
+	Grows bool `json:",omitempty"`
 }
 
 // PoolMember is a node that has or should have data of a pool volume.
