@@ -64,6 +64,13 @@ type StateReader interface {
 	State(ctx context.Context, id TaskID) (RunState, error)
 }
 
+// Resetter is implemented by drivers that can keep a task's own files for its next run.
+type Resetter interface {
+	// Reset is like Remove, but keeps the writable layer. The task is then listed as RunCreated until Remove. A Start
+	// with docker_defaults and the same image continues with that layer, and resets the task if it fails.
+	Reset(ctx context.Context, id TaskID) error
+}
+
 // ImagePuller is implemented by drivers that pull images. The Runner calls it before Start, so that a long download
 // gets its own task event. Calling it is optional, because Start also pulls a missing image.
 type ImagePuller interface {

@@ -461,12 +461,20 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 	}
 }
 
-// remove deletes the task's run from the driver. It returns false if ctx is canceled first.
+// remove deletes the task's run from the driver. With docker_defaults, its files stay until the allocation is cleaned
+// up. It returns false if ctx is canceled first.
 func (t *task) remove(ctx context.Context) bool {
 	if t.driver == nil {
 		return true
 	}
+
+	spec := t.a.record().task(t.name)
+	resetter, canReset := t.driver.driver.(Resetter)
+	keepsFiles := canReset && spec != nil && fmt.Sprint(spec.Config["docker_defaults"]) == "true"
 	return t.a.retry(ctx, fmt.Sprintf("cannot remove task %q", t.name), func(ctx context.Context) error {
+		if keepsFiles {
+			return resetter.Reset(ctx, t.id)
+		}
 		return t.driver.remove(ctx, t.id)
 	})
 }

@@ -35,9 +35,7 @@ func projects() []project {
 			"plain/pids":         {"4096", "limited to 4096 processes"},
 		}},
 		{name: "options", services: 3},
-		{name: "lifecycle", services: 8, linger: 45 * time.Second, differences: map[string]difference{
-			"restarted/keeps-files": {"no", "A restart resets a container's filesystem"},
-		}},
+		{name: "lifecycle", services: 8, linger: 45 * time.Second},
 		{name: "network", services: 2},
 		{name: "storage", services: 3, twice: true},
 	}

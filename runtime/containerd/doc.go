@@ -10,6 +10,7 @@
 //
 // A container has the label drover.unstarted until its start is requested, so that State can tell an interrupted start
 // from an exit. Leases and temporary mounts are named after the container or the node, so that a new agent finds them.
+// Reset sets that label again, on a container that keeps its writable layer for the next start.
 //
 // Two loops run while a driver is open. The sweep removes shims, sockets and files that belong to no container. The
 // watchdog restarts the built-in daemon when it hangs; it never touches the host's.

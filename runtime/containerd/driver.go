@@ -261,6 +261,13 @@ func isNotFound(err error) bool { return errors.Is(err, runtime.ErrNotFound) }
 
 // Remove kills the task if it is still running and deletes all of its resources.
 func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
+	return d.removeWith(ctx, id, d.remove)
+}
+
+// removal is Driver.remove or Driver.reset.
+type removal func(ctx context.Context, s *session, id string) error
+
+func (d *Driver) removeWith(ctx context.Context, id runtime.TaskID, remove removal) error {
 	defer d.keepDaemon()()
 	name := containerID(id)
 	defer d.tasks.Lock(name)()
@@ -270,7 +277,7 @@ func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	return d.remove(ctx, s, name)
+	return remove(ctx, s, name)
 }
 
 // remove deletes a container's resources. The container goes last, so that an interrupted removal is retried.
@@ -283,6 +290,19 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 		return daemonerr.Wrap(err, "look up container %s", id)
 	}
 	defer d.removed.add(allocOf(id))
+	if err := d.removeRun(ctx, s, cc); err != nil {
+		return err
+	}
+	d.removeLayer(ctx, s, id)
+	if err := cc.Delete(ctx, client.WithSnapshotCleanup); err != nil && !errdefs.IsNotFound(err) {
+		return daemonerr.Wrap(err, "delete container %s", id)
+	}
+	return d.removeLeftovers(ctx, s, id)
+}
+
+// removeRun deletes a container's task, cgroup, staged mounts and secrets.
+func (d *Driver) removeRun(ctx context.Context, s *session, cc client.Container) error {
+	id := cc.ID()
 	d.awaitDrains(ctx, id)
 	d.held.prevent(id)
 	d.output.checkTask(ctx, s, id) // its pipes are about to be closed
@@ -294,14 +314,10 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 			return fmt.Errorf("delete cgroup of container %s: %w", id, err)
 		}
 	}
-	if err := errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id))); err != nil {
+	if err := d.unmountRootFS(id); err != nil { // a crash during a start may have left it
 		return err
 	}
-	d.removeLayer(ctx, s, id)
-	if err := cc.Delete(ctx, client.WithSnapshotCleanup); err != nil && !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "delete container %s", id)
-	}
-	return d.removeLeftovers(ctx, s, id)
+	return errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id)))
 }
 
 // removeLeftovers deletes the lease, snapshot, files and exit note that are named after a container.
@@ -315,6 +331,11 @@ func (d *Driver) removeLeftovers(ctx context.Context, s *session, id string) err
 	if err := s.SnapshotService(s.snapshotter).Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 		return daemonerr.Wrap(err, "delete snapshot of container %s", id)
 	}
+	return d.removeRunState(s, id)
+}
+
+// removeRunState deletes what the driver, the shim and runc have recorded about a container's last run.
+func (d *Driver) removeRunState(s *session, id string) error {
 	if err := errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id)), d.removeRuncState(id)); err != nil {
 		return err
 	}

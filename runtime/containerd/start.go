@@ -36,7 +36,8 @@ const (
 )
 
 // Start creates and starts the task's container. If the task is already running, Start attaches to it. Otherwise it
-// first removes the leftovers of earlier attempts. On error, it removes everything that it created.
+// first removes the leftovers of earlier attempts. On error, it removes everything that it created. With docker_defaults,
+// both leave the container and its writable layer, see Reset.
 func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Started, error) {
 	defer d.keepDaemon()()
 	o, err := d.options(spec)
@@ -49,7 +50,11 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 	if err != nil {
 		return runtime.Started{}, err
 	}
-	if started, err := d.attach(ctx, s, id); err != nil || started.Attached {
+	var remove removal = d.remove
+	if o.DockerDefaults {
+		remove = d.reset
+	}
+	if started, err := d.attach(ctx, s, id, remove); err != nil || started.Attached {
 		return started, err
 	}
 	img, err := d.image(ctx, s, o, false)
@@ -58,6 +63,11 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 	}
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
+	if o.DockerDefaults {
+		if err := d.removeIfOutdated(ctx, s, id, img); err != nil {
+			return runtime.Started{}, err
+		}
+	}
 	d.checks.taskStarts(id, img)
 	started, err := d.create(ctx, s, id, spec, o, img)
 	if err != nil {
@@ -65,7 +75,7 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 		err = explainStart(err, spec, o)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		if cleanup := d.remove(ctx, s, id); cleanup != nil {
+		if cleanup := remove(ctx, s, id); cleanup != nil {
 			d.log.Warn("cannot remove a container that failed to start; the next start will retry", "container", id,
 				"error",
 				cleanup)
@@ -76,7 +86,7 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 }
 
 // attach returns the task if it is running, and otherwise removes its leftovers.
-func (d *Driver) attach(ctx context.Context, s *session, id string) (runtime.Started, error) {
+func (d *Driver) attach(ctx context.Context, s *session, id string, remove removal) (runtime.Started, error) {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
 
@@ -88,7 +98,7 @@ func (d *Driver) attach(ctx context.Context, s *session, id string) (runtime.Sta
 		port, err := exposedPort(ctx, s, id)
 		return runtime.Started{PID: pid, StartedAt: startedAt(pid), Attached: true, ExposedPort: port}, err
 	}
-	return runtime.Started{}, d.remove(ctx, s, id)
+	return runtime.Started{}, remove(ctx, s, id)
 }
 
 // create creates the container and its task, and starts the process.
