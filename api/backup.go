@@ -49,7 +49,7 @@ type Backup struct {
 	Time     int64
 	Finished int64
 	Manual   bool // a user requested it
-	Partial  bool // it is not complete: one of Volumes or Images could not be saved, or it is Damaged
+	Partial  bool // it is not complete: a volume or image was not saved, a volume is inconsistent, or it is Damaged
 	Bytes    int64
 	Uploaded int64 // bytes that its volumes added to the location
 	Volumes  []state.BackupVolume
@@ -85,7 +85,7 @@ type BackupStatus struct {
 // Values of BackupVolumeStatus.Coverage.
 const (
 	BackupFromSnapshot = "snapshot"    // the volume is read from a snapshot
-	BackupLive         = "live"        // it is read while tasks may write to it
+	BackupLive         = "live"        // it is a directory, whose writers are paused if it changes while it is read
 	BackupExcluded     = "excluded"    // it has backup = false
 	BackupNotCovered   = "not-covered" // volumes of its type are not backed up
 	BackupDeleted      = "deleted"     // it exists only in backups
@@ -104,6 +104,9 @@ type BackupVolumeStatus struct {
 	Error       string `json:",omitempty"` // why the newest backup could not save it
 	VerifiedAt  int64  `json:",omitempty"`
 	VerifyError string `json:",omitempty"`
+
+	// Inconsistent is why the files in its newest backup may be from different moments.
+	Inconsistent string `json:",omitempty"`
 }
 
 // BackupProgress describes what the leader is doing at the location.

@@ -39,6 +39,9 @@ type NodeBackupRequest struct {
 	Gateway string // peer address of the server that has issued the grants
 	Volumes []NodeBackupVolume
 	Compare bool `json:",omitempty"` // fail unless the backup of each pool volume equals its snapshot
+
+	// Consistent asks for all volumes from one instant, also if they are directories. From level 8 on.
+	Consistent bool `json:",omitempty"`
 }
 
 // NodeBackupVolume is a volume to back up into an existing repository.
@@ -46,6 +49,9 @@ type NodeBackupVolume struct {
 	Volume VolumeDataRequest // Key, and Dir or PoolID and Generation
 	Access BackupAccess
 	Parent string `json:",omitempty"` // the previous snapshot, whose unchanged files the node may skip
+
+	// Optional means that it is no error if the node lacks the directory. From level 8 on.
+	Optional bool `json:",omitempty"`
 }
 
 // SavedVolume is the restic snapshot of a volume. See state.BackupVolume for the fields.
@@ -60,6 +66,9 @@ type SavedVolume struct {
 	UID, GID int    `json:",omitempty"`
 
 	Allocated int64 `json:",omitempty"` // disk space of the files; 0 if it is unknown
+
+	Inconsistent string `json:",omitempty"` // why a directory that changed was not captured at one instant
+	Absent       bool   `json:",omitempty"` // see NodeBackupVolume.Optional
 }
 
 // NodeRestoreRequest tells a node to replace the contents of an unused volume. A named volume need not exist.

@@ -48,7 +48,7 @@ type BackupVolume struct {
 	Time       int64  `json:",omitempty"` // of Snapshot
 	Bytes      int64  `json:",omitempty"` // the size of its files
 	Uploaded   int64  `json:",omitempty"` // bytes that this backup added
-	Live       bool   `json:",omitempty"` // it was read in place, not from a snapshot
+	Live       bool   `json:",omitempty"` // it was read in place, and tasks may have changed it meanwhile
 
 	// restic does not restore these attributes of the top directory.
 	Mode uint32 `json:",omitempty"`
@@ -64,7 +64,16 @@ type BackupVolume struct {
 	// Unit is the same for the volumes of a node that were written together, see Snapshot.VolumeUnits. It is "" if no
 	// job wrote to the volume. From level 6 on.
 	Unit string `json:",omitempty"`
+	// Inconsistent is why the files in Snapshot, or those of its unit, may be from different moments. From level 8 on.
+	Inconsistent string `json:",omitempty"`
 }
+
+// Consistent reports whether the entry has data that is known to be from one instant. Below level 8, that is never
+// known of a directory.
+func (v BackupVolume) Consistent() bool { return v.Snapshot != "" && !v.Live && v.Inconsistent == "" }
+
+// Partial reports whether the volume could not be saved, or not at one instant.
+func (v BackupVolume) Partial() bool { return v.Error != "" || v.Inconsistent != "" }
 
 // SavedWith reports whether two entries of a backup are known to have data that one backup has saved.
 func (v BackupVolume) SavedWith(other BackupVolume) bool {
@@ -93,9 +102,9 @@ type BackupImage struct {
 	Error    string `json:",omitempty"` // why it could not be saved
 }
 
-// Partial reports whether a volume or an image could not be saved.
+// Partial reports whether a volume or an image could not be saved, or a volume is inconsistent.
 func (b *Backup) Partial() bool {
-	return slices.ContainsFunc(b.Volumes, func(v BackupVolume) bool { return v.Error != "" }) ||
+	return slices.ContainsFunc(b.Volumes, BackupVolume.Partial) ||
 		slices.ContainsFunc(b.Images, func(i BackupImage) bool { return i.Error != "" })
 }
 
@@ -157,6 +166,9 @@ func (c ChangeBackups) info() commandInfo {
 	}
 	if c.Add != nil && c.Add.Repository != "" {
 		level = feature.BackupRepair
+	}
+	if c.Add != nil && slices.ContainsFunc(c.Add.Volumes, func(v BackupVolume) bool { return v.Inconsistent != "" }) {
+		level = feature.ConsistentBackups
 	}
 	return commandInfo{kind: "ChangeBackups", level: level, at: c.Time, leader: true, term: c.Term}
 }

@@ -16,7 +16,7 @@ func (s *Snapshot) RestoreCommand(namespace, name string) string {
 // backup that saved the data, because the later ones that repeat it expire.
 func (s *Snapshot) restoreCommandOn(namespace, name, nodeID string) (command string) {
 	var snapshot string
-	for _, b := range slices.Backward(s.OwnBackups()) {
+	for _, b := range slices.Backward(s.untilConsistent(namespace, name, nodeID)) {
 		v, copies := s.savedCopy(b, namespace, name, nodeID)
 		if v.Snapshot == "" || snapshot != "" && v.Snapshot != snapshot {
 			continue
@@ -34,6 +34,23 @@ func (s *Snapshot) restoreCommandOn(namespace, name, nodeID string) (command str
 		}
 	}
 	return command
+}
+
+// untilConsistent returns the cluster's own backups. If the newest copy of a volume is inconsistent, they end with its
+// newest consistent one, if it has any.
+func (s *Snapshot) untilConsistent(namespace, name, nodeID string) []*Backup {
+	all, inconsistent := s.OwnBackups(), false
+	for i, b := range slices.Backward(all) {
+		switch v, _ := s.savedCopy(b, namespace, name, nodeID); {
+		case v.Inconsistent != "":
+			inconsistent = true
+		case v.Consistent():
+			return all[:i+1]
+		case v.Snapshot != "" && !inconsistent:
+			return all
+		}
+	}
+	return all
 }
 
 // savedCopy returns a volume's entry in a backup, and the number of its entries. Without nodeID, it prefers a node that

@@ -214,7 +214,7 @@ type unitSource struct {
 	fixed       bool // an earlier restore continues with this data
 }
 
-// backupOfUnit returns b, unless it has a volume's unit from different times and an earlier backup saved all of it.
+// backupOfUnit returns b, unless it has a volume's unit from different times and an earlier backup has it from one.
 // whole is false if the result has the unit from different times.
 func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) (_ *Backup, whole bool) {
 	if !b.Partial() {
@@ -222,6 +222,10 @@ func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) (_ *Backup, whole
 	}
 
 	unit := s.unitSources(b, key, origin)
+	own := unitSource{key: key, origin: origin, from: s.newestSaved(b, key, origin)}
+	if earlier := s.consistentBefore(b, append(unit, own)); earlier != nil {
+		return earlier, true
+	}
 	if s.savedTogether(unit) {
 		return b, true
 	}
@@ -237,6 +241,26 @@ func (s *Snapshot) backupOfUnit(b *Backup, key, origin string) (_ *Backup, whole
 		}
 	}
 	return b, false
+}
+
+// consistentBefore returns the newest backup before b that has saved a unit consistently. It returns nil if there is
+// none, or if no source is known to be inconsistent.
+func (s *Snapshot) consistentBefore(b *Backup, unit []unitSource) *Backup {
+	if !slices.ContainsFunc(unit, func(u unitSource) bool { return u.from.Inconsistent != "" }) {
+		return nil
+	}
+
+	for _, earlier := range slices.Backward(s.OwnBackups()) {
+		lacks := func(u unitSource) bool {
+			old := s.newestSaved(earlier, u.key, u.origin)
+			differs := u.fixed && old.Snapshot != u.from.Snapshot
+			return !old.Consistent() || old.Error != "" || differs
+		}
+		if earlier.ID < b.ID && !slices.ContainsFunc(unit, lacks) {
+			return earlier
+		}
+	}
+	return nil
 }
 
 // savedTogether reports whether one backup has saved all the data.

@@ -173,7 +173,13 @@ func verifyBackups(ctx context.Context, b *Backend) (api.BackupUpdate, error) {
 	if err != nil {
 		return api.BackupUpdate{}, err
 	}
-	return api.BackupUpdate{Verification: backupapi.Everything().Verification(b.State.Snapshot(), result)}, nil
+
+	snap := b.State.Snapshot()
+	verification := backupapi.Everything().Verification(snap, result)
+	if verification != nil {
+		verification.Errors = append(verification.Errors, backupapi.Inconsistencies(snap)...)
+	}
+	return api.BackupUpdate{Verification: verification}, nil
 }
 
 // withBackupProgress returns a handler that streams the leader's progress until work returns. An error before the first

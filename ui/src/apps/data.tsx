@@ -120,6 +120,7 @@ function LastBackup({ volume: v }: { volume: VolumeView }) {
     (!data.Configured && "Backups are not set up. An administrator can do that under Backups.") ||
     (data.Paused && "Backups are paused.") ||
     (row?.Error && `The newest backup could not save it: ${row.Error}`) ||
+    (row?.Inconsistent && `Its newest backup may be inconsistent: ${row.Inconsistent}`) ||
     (row?.VerifyError && `Its backup failed verification: ${row.VerifyError}`);
   return (
     <>

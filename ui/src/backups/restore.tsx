@@ -26,12 +26,15 @@ export function RestoreForm({ volume, backups }: { volume: BackupVolumeStatus; b
     const saved = b.Volumes?.find(isSaved);
     if (!saved) return [];
 
-    const note = b.Damaged?.includes(saved.Repository) ? " (damaged)" : "";
-    return [{ id: b.ID, at: b.Time, label: formatDate(saved.Time ?? b.Time) + note }];
+    const fault = b.Damaged?.includes(saved.Repository) ? "damaged" : saved.Inconsistent && "may be inconsistent";
+    const label = formatDate(saved.Time ?? b.Time) + (fault ? ` (${fault})` : "");
+    return [{ id: b.ID, at: b.Time, label, saved }];
   });
+  const consistent = choices.find((c) => !c.saved.Inconsistent && !c.saved.Live);
+  const preferred = (choices[0]?.saved.Inconsistent && consistent) || choices[0];
   const deleted = volume.Coverage === "deleted";
   const { values: v, bind } = useForm({
-    backup: choices[0]?.id ?? "",
+    backup: preferred?.id ?? "",
     target: deleted ? "same" : "copy",
     name: `${volume.Name}-copy`,
   });

@@ -207,6 +207,7 @@ const volumeColumns: Column<BackupVolumeStatus>[] = [
           {v.Node && ` on ${v.Node}`}, {coverages[v.Coverage] ?? v.Coverage}
         </small>
         {v.Error && <small class="failed">Not saved: {v.Error}</small>}
+        {v.Inconsistent && <small class="failed">May be inconsistent: {v.Inconsistent}</small>}
         {v.VerifyError && <small class="failed">Failed verification: {v.VerifyError}</small>}
       </>
     ),

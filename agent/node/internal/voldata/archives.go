@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/agent/node/internal/livedir"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/cause"
@@ -105,11 +106,25 @@ func (m *Manager) exportDirectory(ctx context.Context, req *api.VolumeDataReques
 	if err != nil {
 		return err
 	}
+	if req.Force {
+		return volumes.Export(ctx, dir, w)
+	}
+
+	// A task may start and finish between two checks.
 	check := func() error { return m.checkUnwritten(req) }
+	version, err := livedir.Look(ctx, dir)
+	if err != nil {
+		return err
+	}
 	if err := volumes.Export(ctx, dir, &guardedWriter{w: w, check: check}); err != nil {
 		return err
 	}
-	return check()
+
+	changed, err := version.Changed(ctx)
+	if changed {
+		return fmt.Errorf("volume %s changed during the export, so it is %w", req.Key, pool.ErrBusy)
+	}
+	return errs.First(check(), err)
 }
 
 // guardedWriter fails once check does. It calls check at most once per guardInterval.

@@ -59,6 +59,7 @@ type source struct {
 	// memory mapping to a page that is already dirty changes no time.
 	lineage string
 	compare bool // compare the backup with dir
+	live    bool // tasks may be changing dir
 }
 
 // Backup saves all volumes of a request, or returns an error.
@@ -70,29 +71,14 @@ func (b *Backups) Backup(ctx context.Context, req *api.NodeBackupRequest,
 	}
 	defer release()
 
-	snapshots, unmount, err := b.m.mountUnit(ctx, req.Volumes)
-	defer unmount()
-	if err != nil {
-		return nil, backupError(err, req.Volumes...)
+	u := &unitBackup{Backups: b, req: req, progress: progress}
+	if err := u.findDirectories(); err != nil {
+		return nil, err
 	}
-
-	saved := make([]api.SavedVolume, len(req.Volumes))
-	for i, v := range req.Volumes {
-		src, inPool := snapshots[v.Volume.PoolID]
-		src.compare = req.Compare
-		if !inPool {
-			src, err = b.m.liveSource(&v.Volume)
-		}
-		if err == nil {
-			t := &transfer{server: b.cfg.Server(req.Gateway), access: v.Access, progress: progress, check: src.check,
-				live: !inPool, state: api.NodeBackupProgress{Key: v.Volume.Key}}
-			saved[i], err = b.save(ctx, t, &v, src)
-		}
-		if err != nil {
-			return nil, backupError(err, v)
-		}
+	if req.Consistent && len(u.directories) > 0 {
+		return u.saveConsistently(ctx)
 	}
-	return saved, nil
+	return u.saveInPlace(ctx)
 }
 
 // backupError is like apiError, but only a missing volume has the code "not found".
@@ -173,7 +159,7 @@ func (m *Manager) liveSource(req *api.VolumeDataRequest) (source, error) {
 	}
 
 	// Files may vanish during a live read, so a volume that is being deleted would be saved in part.
-	return source{dir: dir, check: func() error {
+	return source{dir: dir, live: true, check: func() error {
 		current, _ := m.directory(req) // "" after an error
 		if now, err := os.Stat(current); err != nil || !os.SameFile(before, now) {
 			return errors.New("the volume was moved, replaced or deleted during the backup")

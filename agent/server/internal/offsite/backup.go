@@ -140,9 +140,7 @@ func (s *Service) saveNode(ctx context.Context, l *location, queue []unit,
 	for _, u := range queue {
 		saved, err := s.followUnit(ctx, l, u, previous)
 
-		// A node has a named volume only once a container has started with it.
-		first := u[0].entry
-		mayBeAbsent := first.Type == api.VolumeTypeNamed && previous[first.Repository].Snapshot == ""
+		mayBeAbsent := len(u) == 1 && previous.mayBeAbsent(u[0].entry)
 		switch {
 		case err == nil:
 			all = append(all, saved...)
@@ -166,18 +164,20 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 		return nil, err
 	}
 
-	req := &api.NodeBackupRequest{Gateway: s.cfg.Gateway}
+	node := snap.Node(u[0].entry.NodeID)
+	req := &api.NodeBackupRequest{Gateway: s.cfg.Gateway, Consistent: capturesDirectories(snap, node)}
 	var repositories []string
 	for _, v := range u {
 		repository, parent, err := s.prepareVolume(ctx, l, v.entry.Repository, previous[v.entry.Repository])
 		if err != nil {
 			return nil, err
 		}
-		req.Volumes = append(req.Volumes, api.NodeBackupVolume{Volume: v.request, Parent: parent})
+		req.Volumes = append(req.Volumes, api.NodeBackupVolume{Volume: v.request, Parent: parent,
+			Optional: req.Consistent && previous.mayBeAbsent(v.entry)})
 		repositories = append(repositories, repository)
 	}
 
-	node, started := snap.Node(u[0].entry.NodeID), s.cfg.Clock().UnixNano()
+	started := s.cfg.Clock().UnixNano()
 	s.comparisons.prepare(req, node)
 	idle, watched, stop := watchIdle(ctx, l.store)
 	defer stop()
@@ -200,6 +200,10 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 
 	var saved []state.BackupVolume
 	for i, r := range results {
+		if r.Absent && req.Volumes[i].Optional {
+			continue
+		}
+
 		v := u[i].entry
 		v.Repository = repositories[i]
 		stored, err := l.snapshots(ctx, v.Repository)
@@ -216,10 +220,13 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 			v.Allocated = max(0, r.Allocated)
 		}
 		v.Mode, v.UID, v.GID = r.Mode, r.UID, r.GID
+		v.Inconsistent = r.Inconsistent
 		saved = append(saved, v)
 		s.comparisons.record(v.Repository, r)
 		report(api.NodeBackupProgress{Key: v.Key, Done: v.Bytes, Total: v.Bytes})
 	}
+
+	markInconsistent(snap, s.cfg.Store.Snapshot(), saved)
 	return saved, nil
 }
 

@@ -41,7 +41,8 @@ func (s *Service) Compare(ctx context.Context) (*api.BackupComparison, []api.Bac
 	if snap.BackupSettings().Location == "" {
 		return nil, nil, errNotConfigured()
 	}
-	if !slices.ContainsFunc(units(snap), func(u unit) bool { return u[0].entry.Type == api.VolumeTypePool }) {
+	inPool := func(v source) bool { return v.entry.Type == api.VolumeTypePool }
+	if !slices.ContainsFunc(slices.Concat(units(snap)...), inPool) {
 		return nil, nil, errNothingToCompare()
 	}
 

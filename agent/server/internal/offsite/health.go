@@ -70,8 +70,12 @@ func Overdue(snap *state.Snapshot, now time.Time) bool {
 func partialProblems(b *state.Backup, visible func(string) bool) []state.Problem {
 	var reasons []string
 	for _, v := range b.Volumes {
-		if v.Error != "" && visible(v.Namespace) {
+		switch {
+		case !visible(v.Namespace):
+		case v.Error != "":
 			reasons = append(reasons, fmt.Sprintf("volume %s was not saved: %s", v.Name, v.Error))
+		case v.Inconsistent != "":
+			reasons = append(reasons, fmt.Sprintf("volume %s may be inconsistent: %s", v.Name, v.Inconsistent))
 		}
 	}
 	if slices.ContainsFunc(b.Images, func(i state.BackupImage) bool { return i.Error != "" }) {

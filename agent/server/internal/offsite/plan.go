@@ -51,6 +51,9 @@ func units(snap *state.Snapshot) (all []unit) {
 	if snap.Level() >= feature.BackupContents {
 		labelUnits(snap, all)
 	}
+	if snap.Level() >= feature.ConsistentBackups {
+		all = joinUnits(snap, all)
+	}
 	return all
 }
 

@@ -25,13 +25,24 @@ type chooser struct {
 	namespace, name string
 	req             *api.BackupRestoreRequest
 	operator        bool
+	onlyConsistent  bool
 }
 
 // ChooseRestore selects the newest matching backup that has a volume and the others of its allocation from one time.
+// It prefers a consistent one, unless the request names a backup.
 // Only an operator gets the backups of a deleted namespace of the same name.
 func ChooseRestore(snap *state.Snapshot, namespace, name string, req *api.BackupRestoreRequest,
 	operator bool) (Choice, error) {
-	c := chooser{snap, namespace, name, req, operator}
+	c := chooser{snap: snap, namespace: namespace, name: name, req: req, operator: operator}
+	choice, err := c.newest()
+	if err != nil {
+		return Choice{}, err
+	}
+	return c.preferConsistent(choice), nil
+}
+
+func (c chooser) newest() (Choice, error) {
+	snap, name, req := c.snap, c.name, c.req
 	var skipped string
 
 	for _, b := range slices.Backward(snap.Backups()) {
@@ -52,6 +63,10 @@ func ChooseRestore(snap *state.Snapshot, namespace, name string, req *api.Backup
 		if err != nil {
 			return Choice{}, err
 		}
+		if c.onlyConsistent && slices.ContainsFunc(unit, func(v state.BackupVolume) bool { return !v.Consistent() }) {
+			continue
+		}
+
 		other := ofAnotherTime(unit)
 		if other == "" {
 			return c.choose(b, unit, skipped)

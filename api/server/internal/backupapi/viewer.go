@@ -45,7 +45,7 @@ func (w Viewer) Backup(snap *state.Snapshot, b *state.Backup) *api.Backup {
 			out.Volumes = append(out.Volumes, v)
 			out.Bytes += v.Size()
 			out.Uploaded += v.Uploaded
-			out.Partial = out.Partial || v.Error != ""
+			out.Partial = out.Partial || v.Partial()
 			out.Unverified = out.Unverified || unverified(settings, v.Repository)
 			if slices.Contains(damaged, v.Repository) {
 				out.Partial, out.Damaged = true, append(out.Damaged, v.Repository)
@@ -206,7 +206,7 @@ func (h history) describe(snap *state.Snapshot, row api.BackupVolumeStatus, node
 	row.Node = cmp.Or(snap.Node(nodeID), &state.Node{Name: nodeID[:min(8, len(nodeID))]}).Name
 	row.Time, row.Bytes = h.newest.Time, h.newest.Size()
 	if row.Coverage == api.BackupFromSnapshot || row.Coverage == api.BackupLive {
-		row.Error = h.newest.Error
+		row.Error, row.Inconsistent = h.newest.Error, h.newest.Inconsistent
 	}
 
 	verification := snap.BackupSettings().Verification

@@ -19,8 +19,8 @@ func newCreate(a *cli.App) *cobra.Command {
 		Use:   "create",
 		Short: "Take a backup now",
 		Long: `Back up the cluster's state, volumes and imported images, and show the progress. The
-exit code is 1 unless everything was saved. The backup continues if you interrupt the
-command.`,
+exit code is 1 unless everything was saved consistently. The backup continues if you
+interrupt the command.`,
 		Example:    "  drover backup create",
 		SuggestFor: []string{"now", "run", "save"},
 		Args:       cli.RangeArgs(0, 0),
@@ -47,6 +47,9 @@ func printCreated(w io.Writer, b *api.Backup) error {
 	volumes, images := len(b.Volumes), len(b.Images)
 
 	for _, v := range b.Volumes {
+		if v.Error == "" && v.Inconsistent != "" {
+			fmt.Fprintln(w, inconsistentText(v.Namespace, v.Name, v.Inconsistent))
+		}
 		if v.Error == "" {
 			continue
 		}
@@ -69,6 +72,10 @@ func printCreated(w io.Writer, b *api.Backup) error {
 	_, err := fmt.Fprintf(w, "Backup %s is %s. It saved the state, %s and %s in %s.\n", b.ID, completeness(*b),
 		humanize.Plural(volumes, "volume"), humanize.Plural(images, "image"), duration(*b))
 	return err
+}
+
+func inconsistentText(namespace, name, reason string) string {
+	return fmt.Sprintf("Volume %s may be inconsistent: %s", volumeName(namespace, name), cli.OneLine(reason))
 }
 
 func completeness(b api.Backup) string {
@@ -94,8 +101,8 @@ func newVerify(a *cli.App) *cobra.Command {
 		Use:   "verify",
 		Short: "Read and verify all backups",
 		Long: `Make the leader download all data at the location and check it. The exit code is 1 if
-a part is damaged or cannot be read. Without this command, the leader verifies a part of
-the data each day.
+a part is damaged or cannot be read, or if the newest backup has an inconsistent volume.
+Without this command, the leader verifies a part of the data each day.
 
 With --compare, first take a backup, and compare every file of its pool volumes with the
 snapshot that it was taken from. The exit code is 1 if a file differs, or if a pool volume

@@ -42,10 +42,10 @@ func newRestore(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore",
 		Short: "Restore a volume from a backup",
-		Long: `Restore a volume from the newest backup, and wait for the result. With --as, the data
-goes into a new volume. Otherwise the volume must be unused or deleted, and its current
-contents are kept. The other volumes that its allocation writes to are restored from the
-same backup. The restore continues if you interrupt the command.
+		Long: `Restore a volume from its newest consistent backup, and wait for the result. With --as,
+the data goes into a new volume. Otherwise the volume must be unused or deleted, and its
+current contents are kept. The other volumes that its allocation writes to are restored
+from the same backup. The restore continues if you interrupt the command.
 
 With --job, all volumes that a stopped job or Compose project writes to are restored from
 one backup, one after another. Do not interrupt that.

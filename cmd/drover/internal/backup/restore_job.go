@@ -34,6 +34,11 @@ func (r *restore) restoreJob(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
+	if earlier, found := consistentBefore(backups, b, names, j.Namespace, r.req.At); found {
+		fmt.Fprintf(r.app.Err, "Warning: the job's volumes may be inconsistent in backup %s, so the newest consistent "+
+			"backup, %s, is used; for the newer data, add --at %[1]s.\n", b.ID, earlier.ID)
+		b = earlier
+	}
 	for _, use := range j.VolumeUses() {
 		if !use.ReadOnly && !use.Dynamic && !slices.Contains(names, use.Name) {
 			fmt.Fprintf(r.app.Err, "Warning: volume %s is not in backup %s, and stays as it is.\n", use.Name, b.ID)
@@ -112,6 +117,33 @@ func chooseForJob(backups []api.Backup, j *state.Job, at int64) (api.Backup, []s
 	}
 	return api.Backup{}, nil, fmt.Errorf("no backup has a volume that job %q writes to\n  See `drover backup list`",
 		j.ID)
+}
+
+// consistentBefore returns the newest backup before b that has saved all of some volumes consistently. It finds none
+// unless one of them is inconsistent in b, or if at names b.
+func consistentBefore(backups []api.Backup, b api.Backup, names []string, namespace string,
+	at int64) (_ api.Backup, found bool) {
+	count := func(b api.Backup, matches func(state.BackupVolume) bool) (n int) {
+		for _, v := range b.Volumes {
+			if v.Namespace == namespace && slices.Contains(names, v.Name) && matches(v) {
+				n++
+			}
+		}
+		return n
+	}
+
+	named := at != 0 && at/int64(time.Second) == b.Time/int64(time.Second)
+	if named || count(b, state.BackupVolume.Partial) == 0 {
+		return b, false
+	}
+
+	saved := func(v state.BackupVolume) bool { return v.Consistent() && v.Error == "" }
+	for _, earlier := range slices.Backward(backups) {
+		if earlier.Time < b.Time && !earlier.Foreign && count(earlier, saved) == len(names) {
+			return earlier, true
+		}
+	}
+	return b, false
 }
 
 func describeRestored(restores []api.BackupRestore) string {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -154,10 +153,6 @@ func printVolumes(w io.Writer, volumes []api.BackupVolumeStatus, now time.Time) 
 
 // notes returns the errors, which a table would truncate.
 func notes(status *api.BackupStatus) (lines []string) {
-	isLive := func(v api.BackupVolumeStatus) bool { return v.Coverage == api.BackupLive }
-	if slices.ContainsFunc(status.Volumes, isLive) {
-		lines = append(lines, "A live volume is read while its tasks run, so its files may be from different moments.")
-	}
 	if status.Paused {
 		lines = append(lines, pausedNote)
 	}
@@ -169,6 +164,9 @@ func notes(status *api.BackupStatus) (lines []string) {
 		if v.Error != "" {
 			lines = append(lines, fmt.Sprintf("Volume %s was not saved: %s", volumeName(v.Namespace, v.Name),
 				cli.OneLine(v.Error)))
+		}
+		if v.Inconsistent != "" {
+			lines = append(lines, inconsistentText(v.Namespace, v.Name, v.Inconsistent))
 		}
 		if v.VerifyError != "" && status.Verification == nil {
 			lines = append(lines, verifyErrorText(api.BackupVerifyError{Namespace: v.Namespace, Volume: v.Name,

@@ -99,6 +99,10 @@ func describeRestore(w io.Writer, b *state.Backup, lostNodes bool) {
 		fmt.Fprintln(w, "This backup is partial:")
 	}
 	for _, v := range b.Volumes {
+		if v.Inconsistent != "" {
+			fmt.Fprintf(w, "  volume %q in namespace %q may be inconsistent, so its newest consistent backup is used, "+
+				"if it has one\n", v.Name, v.Namespace)
+		}
 		if v.Error == "" {
 			continue
 		}
