@@ -107,8 +107,8 @@ func (c *collector) warnCanaryDisk(g *node) {
 		return
 	}
 	if canaries, _ := u.attrs["canary"].value.(int64); canaries > 0 {
-		c.warnf(d.attrs["sticky"].at, "canaries start with an empty disk, because the old allocations still use the "+
-			"data; remove update.canary to keep it")
+		c.warnf(d.attrs["sticky"].at, "canaries start with an empty disk, so updates are refused once it has data; "+
+			"remove update.canary")
 	}
 }
 

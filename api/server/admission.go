@@ -115,6 +115,9 @@ func (c *call) admit(cmd state.Command) error {
 	if err := c.s.admitPlatforms(snap, cmd); err != nil {
 		return err
 	}
+	if err := checkKeepsData(snap, cmd); err != nil {
+		return err
+	}
 	if err := c.admitRevertedImages(snap, cmd); err != nil {
 		return err
 	}

@@ -225,6 +225,9 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	}
 	c.describeImages(nil, job)
 	warnings = append(warnings, podlife.Keep(snap, job)...)
+	if err := checkKeepsData(snap, cmd); err != nil {
+		return nil, err
+	}
 	claimed := c.withClaims(snap, job)
 	if job.RegionalCopy != nil { // a rollout must learn of a refusal before it changes another region
 		if err := c.s.checkPlatforms(snap, job); err != nil {

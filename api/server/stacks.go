@@ -127,6 +127,9 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		notes[0].warnings = append(notes[0].warnings, podlife.AdoptionWarnings(snap, jobsOf(cmd))...)
 	}
 
+	if err := checkKeepsData(snap, cmd); err != nil { // also for a plan, which is not admitted
+		return cmd, nil, err
+	}
 	cmd.Variables, err = c.sealApplied(snap, req.Variables)
 	return cmd, notes, err
 }
