@@ -109,15 +109,15 @@ type VolumeCreateRequest struct {
 	GID         int                `json:",omitempty"`
 
 	Namespace string `json:",omitempty"` // owning namespace; empty for the request's
-	// The larger of the two counts against the namespace's quota. It is the size of a pool volume, and
-	// does not limit a directory.
+	// The larger of the two is the size of a pool volume, and does not limit a directory. Without either, a pool
+	// volume grows as it fills.
 	CapacityMinMB int64 `json:",omitempty"`
 	CapacityMaxMB int64 `json:",omitempty"`
 
 	Type string `json:",omitempty"` // a type of volume; empty for one on a node's disk
 	// CSI has the plugin and its settings for the type csi. With an ExternalID, the volume is registered.
 	CSI *CSIVolume `json:",omitempty"`
-	// Policy requires a pool volume. Without it, a volume with a capacity is in a storage pool if its node has one.
+	// Policy requires a pool volume. Without it, the volume is in a storage pool if its node has one.
 	Policy *state.VolumePolicy `json:",omitempty"`
 
 	// These describe a volume of type nfs or smb, see state.NetworkVolume.
@@ -129,6 +129,9 @@ type VolumeCreateRequest struct {
 
 	// Unfilled keeps jobs off the volume until an archive has been imported into it.
 	Unfilled bool `json:",omitempty"`
+
+	// Grows lets a pool volume grow although a capacity is set, which is then only recorded, as in Nomad.
+	Grows bool `json:",omitempty"`
 }
 
 // DescribesShare reports whether a field is set that applies only to a network share.

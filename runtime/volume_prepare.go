@@ -113,6 +113,7 @@ func (a *alloc) prepareDirectory(ctx context.Context, key, kind string, m Volume
 	switch {
 	case group != nil:
 		err = a.setVolumeGroup(ctx, key, m.Source, *group)
+	case a.record().followsDocker(): // the modes are those that Docker gives
 	case kind == state.VolumeTypePool && (m.SubPath != "" || a.record().Pod != nil):
 		// With a sub-path in it, Give does not recognize it as new. The containers of a pod have different users.
 		err = changeNewVolume(m.Source, func(root *os.File) error { return root.Chmod(0o777) })

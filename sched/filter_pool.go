@@ -28,6 +28,7 @@ type poolLedger struct {
 type poolRequest struct {
 	request *state.VolumeRequest
 	index   int
+	grows   bool // see Snapshot.GrowsVolumes
 }
 
 // createdVolume is a volume that the first of some placements creates.
@@ -54,17 +55,21 @@ func (jl *jobLayout) ledger() *poolLedger {
 	return jl.pools
 }
 
-// newVolumes returns the volumes that an allocation requests and that are not in the snapshot.
-func (jl *jobLayout) newVolumes(spec *groupSpec, index int) (volumes []*state.Volume) {
+// newVolumes returns the volumes that an allocation requests and that are not in the snapshot, as a node would create
+// them. n may be nil, for a node without a storage pool.
+func (jl *jobLayout) newVolumes(spec *groupSpec, index int, n *state.Node) (volumes []*state.Volume) {
 	for i := range spec.volumes {
 		r := &spec.volumes[i]
 		if creates := r.CapacityMB > 0 || r.Create; !creates || jl == nil || jl.snap == nil {
 			continue
 		}
-		l, k := jl.ledger(), poolRequest{r, index}
+		l, k := jl.ledger(), poolRequest{r, index, jl.snap.GrowsVolumes(n)}
 		v, known := l.templates[k]
 		if !known {
 			v = l.snap.NewVolume(spec.job.Namespace, r, index)
+			if v != nil && k.grows {
+				v = l.snap.AsGrowing(spec.job, v)
+			}
 			l.templates[k] = v
 		}
 		if v != nil && !slices.ContainsFunc(volumes, func(o *state.Volume) bool { return o.Name == v.Name }) {
@@ -76,8 +81,12 @@ func (jl *jobLayout) newVolumes(spec *groupSpec, index int) (volumes []*state.Vo
 
 // countVolumes records that an allocation was placed on a node (delta 1), or that this was undone (delta -1).
 func (jl *jobLayout) countVolumes(spec *groupSpec, index int, nodeID string, delta int) {
+	if len(spec.volumes) == 0 || jl == nil || jl.snap == nil {
+		return
+	}
+
 	jl.countWriters(spec, index, delta)
-	for _, v := range jl.newVolumes(spec, index) {
+	for _, v := range jl.newVolumes(spec, index, jl.snap.Node(nodeID)) {
 		l := jl.pools
 		c := l.created[v.Key()]
 		if c.placements == 0 {
@@ -97,10 +106,6 @@ func (jl *jobLayout) countVolumes(spec *groupSpec, index int, nodeID string, del
 
 // countWriters is the part of countVolumes that records which pool volumes the allocation writes to.
 func (jl *jobLayout) countWriters(spec *groupSpec, index, delta int) {
-	if jl == nil || jl.snap == nil {
-		return
-	}
-
 	for i := range spec.volumes {
 		v, exclusive := storage.Written(jl.snap, spec.job, spec.group, &spec.volumes[i], index)
 		if v == nil {
@@ -154,7 +159,7 @@ func (jl *jobLayout) primaryWriterTrouble(spec *groupSpec, r *state.VolumeReques
 func newVolumesReason(spec *groupSpec, n *candidateNode) reason {
 	var capacity int64
 	charge := 0
-	for _, v := range n.layout.newVolumes(spec, max(0, n.slot-1)) {
+	for _, v := range n.layout.newVolumes(spec, max(0, n.slot-1), n.node) {
 		switch c := n.layout.pools.created[v.Key()]; {
 		case c.placements == 0:
 			capacity += v.PoolMB()
@@ -196,7 +201,7 @@ func poolReason(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) (why 
 	}
 	creates := func(o *state.Volume) bool { return o.Name == r.SourceOf(index) }
 	switch {
-	case v == nil && slices.ContainsFunc(n.layout.newVolumes(spec, index), creates):
+	case v == nil && slices.ContainsFunc(n.layout.newVolumes(spec, index, n.node), creates):
 	case v == nil || v.Pool == nil:
 		return nil, false
 	case r.At != "", v.Deleted, snap.AwaitsRestore(v.Key()):

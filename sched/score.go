@@ -15,7 +15,7 @@ import (
 var scorers = []scorer{
 	fitScorer{}, antiAffinityScorer{}, affinityScorer{}, spreadScorer{}, deviceScorer{}, penaltyScorer{},
 	stickyScorer{}, replicaScorer{}, flappingScorer{}, isolatedScorer{}, lowDiskScorer{}, loginScorer{},
-	linkedVolumesScorer{}, homeScorer{}, projectScorer{},
+	linkedVolumesScorer{}, homeScorer{}, projectScorer{}, poolScorer{},
 }
 
 // scorer rates a node for one more allocation.

@@ -87,7 +87,7 @@ func (links volumeLinks) merge(a, b *linkedVolumes) *linkedVolumes {
 
 // linkedVolumes returns the set to which the allocation being placed adds a pool volume, if other groups use it too.
 func (s *search) linkedVolumes() *linkedVolumes {
-	for _, v := range s.layout.newVolumes(s.spec, max(0, s.slot-1)) {
+	for _, v := range s.layout.newVolumes(s.spec, max(0, s.slot-1), nil) {
 		if v.Pool == nil { // see volumeSetReason
 			continue
 		}

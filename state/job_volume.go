@@ -72,7 +72,7 @@ type VolumeRequest struct {
 	// Group is the ID of the group that owns the volume's files and may write to them. From level 5 on.
 	Group *int `json:",omitempty"`
 
-	// Create lets the first placement create a directory volume, unless CapacityMB is set. From level 6 on.
+	// Create lets the first placement create the volume, also without CapacityMB. From level 6 on.
 	Create bool `json:",omitempty"`
 	// FormerSources names the volumes that may hold its data instead. From level 6 on.
 	FormerSources *[]string `json:",omitempty"`

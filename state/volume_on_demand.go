@@ -12,7 +12,7 @@ import (
 )
 
 // NewVolume is like NewPoolVolume, but also returns the directory volume that a request with Create yields. That
-// volume adopts the data of a named volume.
+// volume adopts the data of a named volume. AsGrowing turns it into a pool volume on the nodes that allow that.
 func (s *Snapshot) NewVolume(namespace string, r *VolumeRequest, index int) *Volume {
 	if v := s.NewPoolVolume(namespace, r, index); v != nil || !r.Create {
 		return v
@@ -237,7 +237,7 @@ func (v validation) creation(field string, r *VolumeRequest) {
 	local := r.Type == VolumeTypeHost && r.At == "" && !strings.HasPrefix(r.AccessMode, "multi-node-")
 	switch {
 	case r.Create && !local:
-		v.errorf(field+".create", `creates a directory on one node, so it requires type = "host", a single-node `+
+		v.errorf(field+".create", `creates a volume on one node, so it requires type = "host", a single-node `+
 			"access mode and no `at`")
 	case !r.Create && r.FormerSources != nil:
 		v.errorf(field+".former_sources", "requires create = true")

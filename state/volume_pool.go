@@ -303,7 +303,9 @@ func (s *Snapshot) checkPoolCapacity(nodeID string, mb int64) error {
 // NewPoolVolume returns the volume that placing an allocation would create for a request, or nil. Nothing is created if
 // there is data of any kind under the name. The result has neither an ID nor a node.
 func (s *Snapshot) NewPoolVolume(namespace string, r *VolumeRequest, index int) *Volume {
-	if r.CapacityMB == 0 || s.meta.Level < feature.PoolVolumes {
+	// A policy needs a pool, whereas AsGrowing also accepts a node without one.
+	grows := r.CapacityMB == 0 && r.Create && r.ConfiguresPool() && s.meta.Level >= feature.GrowingVolumes
+	if (r.CapacityMB == 0 && !grows) || s.meta.Level < feature.PoolVolumes {
 		return nil
 	}
 	name := r.SourceOf(index)
@@ -311,14 +313,19 @@ func (s *Snapshot) NewPoolVolume(namespace string, r *VolumeRequest, index int) 
 	if owner := s.VolumeOwner(key).Namespace; owner != "" && owner != namespace || s.VolumeExists(key) {
 		return nil
 	}
-	return &Volume{Name: name, Namespace: namespace, Scoped: key != BareVolumeKey(name),
-		Pool: &PoolVolume{CapacityMB: r.CapacityMB, Policy: r.Policy()}, NoBackup: r.NoBackup(), Origin: r.origin()}
+
+	p := &PoolVolume{CapacityMB: cmp.Or(r.CapacityMB, MinFirstCapacityMB), Policy: r.Policy(), Grows: grows}
+	return &Volume{Name: name, Namespace: namespace, Scoped: key != BareVolumeKey(name), Pool: p,
+		NoBackup: r.NoBackup(), Origin: r.origin()}
 }
 
-// newVolumes returns the volumes that the placement of an allocation creates.
-func (v *planVerifier) newVolumes(index int) (created []*Volume) {
+// newVolumes returns the volumes that the placement of an allocation on a node creates.
+func (v *planVerifier) newVolumes(n *Node, index int) (created []*Volume) {
 	for i := range v.volumes {
 		next := v.tx.next.NewVolume(v.job.Namespace, &v.volumes[i], index)
+		if next != nil && v.tx.next.GrowsVolumes(n) {
+			next = v.tx.next.AsGrowing(v.job, next)
+		}
 		if next != nil && !slices.ContainsFunc(created, func(o *Volume) bool { return o.Name == next.Name }) {
 			created = append(created, next)
 		}
@@ -331,7 +338,7 @@ func (v *planVerifier) newVolumes(index int) (created []*Volume) {
 func (v *planVerifier) checkNewVolumes(n *Node, index int) string {
 	var capacity int64
 	charged := 0
-	for _, next := range v.newVolumes(index) {
+	for _, next := range v.newVolumes(n, index) {
 		capacity += next.PoolMB()
 		charged += next.QuotaMB()
 	}
@@ -348,17 +355,23 @@ func (v *planVerifier) checkNewVolumes(n *Node, index int) string {
 
 // createVolumes stores the volumes that a new allocation requests and that do not exist yet.
 func (v *planVerifier) createVolumes(a *Alloc) {
-	for _, next := range v.newVolumes(a.Index) {
+	created := v.newVolumes(v.tx.next.Node(a.NodeID), a.Index)
+	for _, next := range created {
 		if next.Pool == nil {
 			next.Copy = firstDirectory(next, a)
 		} else {
 			id := sha256.Sum256([]byte(a.ID + next.Key()))
-			next.NodeID = a.NodeID
-			next.Pool = poolvolume.New(hex.EncodeToString(id[:16]), next.Pool.CapacityMB, next.Pool.Policy, a.NodeID,
+			p := poolvolume.New(hex.EncodeToString(id[:16]), next.Pool.CapacityMB, next.Pool.Policy, a.NodeID,
 				v.tx.poolStep())
+			p.Grows = next.Pool.Grows
+			next.NodeID, next.Pool = a.NodeID, p
 		}
 		v.tx.claimVolume(next.Key(), next.Namespace)
 		v.tx.putVolume(next)
+	}
+
+	for _, next := range created {
+		v.tx.setFirstCapacity(next.Key())
 	}
 }
 
@@ -435,7 +448,14 @@ func (t *tx) configureVolume(v *Volume, before, r *VolumeRequest) error {
 	}
 
 	policy := poolvolume.Merge(v.Pool.Policy, before.Policy(), r.Policy())
-	return t.updatePoolVolume(v, max(r.CapacityMB, v.Pool.CapacityMB), policy)
+	if err := t.updatePoolVolume(v, max(r.CapacityMB, v.Pool.CapacityMB), policy); err != nil {
+		return err
+	}
+
+	if r.CapacityMB != 0 || before.CapacityMB != 0 {
+		t.setGrows(v.Key(), r.CapacityMB == 0)
+	}
+	return nil
 }
 
 // stopPrimaryUsers stops the allocations that mount a volume itself on its node.

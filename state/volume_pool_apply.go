@@ -259,6 +259,10 @@ func (c UpdateVolume) apply(t *tx) (any, error) {
 	if err != nil {
 		return nil, volumeError("update", c.Name)(err)
 	}
+
+	if c.CapacityMB != 0 {
+		t.setGrows(c.Name, false)
+	}
 	return Done{Index: t.index}, nil
 }
 

@@ -52,6 +52,9 @@ func hostVolumeOf(v api.VolumeView) hostVolume {
 	if v.Status == api.VolumePending || v.Status == api.VolumeReady {
 		out.State = v.Status
 	}
+	if v.Pool != nil {
+		out.CapacityBytes = v.Pool.CapacityMB << 20
+	}
 	if v.NodeID == "" && v.Copy != nil {
 		out.NodeID = v.Copy.NodeID
 	}
@@ -66,11 +69,11 @@ func hostVolumeOf(v api.VolumeView) hostVolume {
 // request returns the request that creates the volume.
 func (v *hostVolume) request() (req api.VolumeCreateRequest, err error) {
 	const mib = 1 << 20
-	// Without a type, a capacity would select a pool volume. Nomad's plugin creates a directory and only records it.
-	req = api.VolumeCreateRequest{Type: api.VolumeTypeCreated,
+	req = api.VolumeCreateRequest{
 		Name: v.Name, Namespace: v.Namespace, NodeID: v.NodeID, NodePool: v.NodePool,
 		Constraints: v.Constraints, CapacityMinMB: (v.RequestedCapacityMinBytes + mib - 1) / mib,
 		CapacityMaxMB: (v.RequestedCapacityMaxBytes + mib - 1) / mib}
+	req.Grows = req.CapacityMinMB+req.CapacityMaxMB > 0 // Nomad's plugin only records the capacity
 	if cmp.Or(v.PluginID, hostVolumePlugin) != hostVolumePlugin {
 		return req, notSupported("the host volume plugin %q: use %q", v.PluginID, hostVolumePlugin)
 	}
@@ -106,7 +109,8 @@ func createdVolumes(x *exchange) ([]api.VolumeView, error) {
 	var all []api.VolumeView
 	err := x.call("volume.list", "", query, nil, &all)
 	return slices.DeleteFunc(all, func(v api.VolumeView) bool {
-		return v.Type != api.VolumeTypeCreated || v.Status == api.VolumeDeleting
+		isOnNode := v.Type == api.VolumeTypeCreated || v.Type == api.VolumeTypePool
+		return !isOnNode || v.Status == api.VolumeDeleting
 	}), err
 }
 

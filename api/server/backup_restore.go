@@ -132,13 +132,15 @@ func (c *call) checkRestoreAccess(snap *state.Snapshot, name string, target *sta
 
 // fitRestoreToNamespace restores a directory as a pool volume if the namespace may not create directories.
 func (c *call) fitRestoreToNamespace(snap *state.Snapshot, cmd *state.StartRestore) error {
-	if cmd.From.Type == api.VolumeTypePool {
+	n := snap.Namespace(cmd.Namespace)
+	if cmd.From.Type == api.VolumeTypePool || n == nil || !c.mayNotCreateDirectories(snap, n) {
 		return nil
 	}
 
-	req := &api.VolumeCreateRequest{}
-	err := c.fitToNamespace(snap, req, &state.Volume{Name: cmd.Name, Namespace: cmd.Namespace})
-	if req.CapacityMinMB > 0 {
+	v := &state.Volume{Name: cmd.Name, Namespace: cmd.Namespace}
+	req := &api.VolumeCreateRequest{CapacityMinMB: int64(v.QuotaMB())}
+	err := c.fitToNamespace(snap, req, v)
+	if c.localVolumeType(snap, req, v) == api.VolumeTypePool {
 		withOverhead := cmp.Or(cmd.From.Allocated, cmd.From.Bytes) >> 20 * 5 / 4
 		cmd.From.Type = api.VolumeTypePool
 		cmd.From.CapacityMB = max(req.CapacityMinMB, cmd.From.CapacityMB, withOverhead)

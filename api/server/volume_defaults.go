@@ -20,11 +20,17 @@ func (c *call) fitToNamespace(snap *state.Snapshot, req *api.VolumeCreateRequest
 		req.NodePool = c.chooseNodePool(snap, n, req, v)
 	}
 
-	restricted := n.Capabilities != nil && n.Capabilities.DisableHostAccess && !c.grant.ManagesVolumes()
-	if limitMB, _ := snap.SnapshotShare(n.Name); restricted && limitMB > 0 {
-		return enforceCapacity(snap, req, v)
+	if c.mayNotCreateDirectories(snap, n) {
+		return c.requirePoolVolume(snap, req, v)
 	}
 	return nil
+}
+
+// mayNotCreateDirectories reports whether the caller is confined to a namespace whose volumes have a quota.
+func (c *call) mayNotCreateDirectories(snap *state.Snapshot, n *state.Namespace) bool {
+	restricted := n.Capabilities != nil && n.Capabilities.DisableHostAccess && !c.grant.ManagesVolumes()
+	limitMB, _ := snap.SnapshotShare(n.Name)
+	return restricted && limitMB > 0
 }
 
 // chooseNodePool returns a namespace's default pool, unless only another of its pools has a node for a volume.
@@ -46,18 +52,24 @@ func (c *call) chooseNodePool(snap *state.Snapshot, n *state.Namespace, req *api
 	return pools[0]
 }
 
-// enforceCapacity turns a directory into a pool volume of the size that its quota counts, if its node can have one.
-func enforceCapacity(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Volume) error {
-	sized := *v
-	sized.CapacityMinMB = int64(v.QuotaMB())
+// requirePoolVolume keeps a namespace with a quota from creating a directory, whose size nothing limits, if its node can
+// have a pool volume instead.
+func (c *call) requirePoolVolume(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Volume) error {
+	sized := *req
+	sized.CapacityMinMB, sized.Grows, sized.Type = int64(v.QuotaMB()), false, ""
+	if c.localVolumeType(snap, &sized, v) != api.VolumeTypePool {
+		return nil
+	}
 
-	switch {
-	case localVolumeType(snap, req, &sized) != api.VolumeTypePool:
-	case req.Type == api.VolumeTypeCreated:
+	// The files that are imported for a Compose project can be in any type of volume.
+	if req.Type == api.VolumeTypeCreated && !req.Unfilled {
 		return api.NewError(api.CodeConflict, "omit the type, or ask an operator to create the volume",
 			"volume %q: namespace %q does not allow directories, whose size is not limited", v.Name, v.Namespace)
-	case v.RequestedMB() == 0:
-		req.CapacityMinMB, v.CapacityMinMB = sized.CapacityMinMB, sized.CapacityMinMB
+	}
+	req.Type = ""
+
+	if isUnlimited(req) && !snap.GrowsVolumes(c.nodeToGrowOn(snap, req)) { // an upgrade is not finished
+		*req, v.CapacityMinMB = sized, sized.CapacityMinMB
 	}
 	return nil
 }

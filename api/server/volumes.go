@@ -137,7 +137,11 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 		return nil, err
 	}
 
-	create := volumeKinds()[cmp.Or(req.Type, localVolumeType(snap, req, v))].create
+	kind := req.Type
+	if kind == "" {
+		kind = c.localVolumeType(snap, req, v)
+	}
+	create := volumeKinds()[kind].create
 	if create == nil {
 		return nil, api.NewError(api.CodeInvalid, "see `drover volume create --help`",
 			"volume %q: cannot create a volume of type %.50q", req.Name, req.Type)
@@ -169,57 +173,6 @@ func setNoBackup(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Vo
 		return api.NewError(api.CodeInvalid, "", "volume %q: shares and CSI volumes are never backed up", req.Name)
 	}
 	return nil
-}
-
-// localVolumeType returns the type of a new volume whose request names none.
-func localVolumeType(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Volume) string {
-	switch {
-	case req.Policy != nil:
-		return api.VolumeTypePool
-	case v.RequestedMB() == 0, hasNamedVolume(snap, v): // a directory adopts the data
-		return api.VolumeTypeCreated
-	}
-	for n := range snap.PresentNodes() {
-		selected := req.NodeID == n.ID || req.NodeID == "" && slices.Contains([]string{"", "all", n.NodePool},
-			req.NodePool)
-		if selected && n.Resources.PoolMB > 0 {
-			return api.VolumeTypePool
-		}
-	}
-	return api.VolumeTypeCreated
-}
-
-// hasNamedVolume reports whether containers have created a volume with the name of a new one.
-func hasNamedVolume(snap *state.Snapshot, v *state.Volume) bool {
-	return len(snap.VolumeOwner(snap.VolumeKey(v.Namespace, v.Name, true)).Nodes) > 0
-}
-
-func createPoolVolume(c *call, snap *state.Snapshot, req *api.VolumeCreateRequest,
-	v *state.Volume) (*api.WriteResponse, error) {
-	capacity := max(req.CapacityMinMB, req.CapacityMaxMB)
-	switch err := v.Validate(); {
-	case err != nil:
-		return nil, api.NewError(api.CodeInvalid, "", "volume %q: %s", req.Name, err)
-	case capacity == 0:
-		return nil, api.NewError(api.CodeInvalid, "add a capacity, such as --capacity 10GiB",
-			"volume %q: replicas and snapshots require a pool volume, which needs a capacity", req.Name)
-	case hasNamedVolume(snap, v):
-		return nil, api.NewError(api.CodeConflict, "to keep the data, create the volume without a capacity on the "+
-			"node that has it, and then run `drover volume convert`",
-			"containers have already created volume %q", req.Name)
-	}
-	now, node := c.s.b.Now(), req.NodeID
-	if node == "" {
-		n, err := c.s.b.Decider.PlacePoolVolume(snap, req.NodePool, req.Constraints, capacity, now)
-		if err != nil {
-			return nil, api.NewError(api.CodeConflict, "", "cannot create volume %q: %s", req.Name, err)
-		}
-		node = n.ID
-	}
-	v.CapacityMinMB, v.CapacityMaxMB = 0, 0
-	v.Pool = &state.PoolVolume{ID: newUUID(), CapacityMB: capacity, Policy: *cmp.Or(req.Policy, &state.VolumePolicy{})}
-	v.Copy = &state.VolumeCopy{NodeID: node, Dir: v.Pool.ID}
-	return c.commit(state.CreateVolume{RequestID: c.requestID, Volume: v, Time: now})
 }
 
 // requirePool returns an error unless a volume is a pool volume. feature names what the caller wants.

@@ -20,7 +20,7 @@ const (
 	maxReplicas   = 8
 )
 
-// poolSettings is the x-drover key of a volume. A volume with a capacity is a pool volume.
+// poolSettings is the x-drover key of a volume.
 type poolSettings struct {
 	capacity capacity
 	replicas replicaCount
@@ -66,8 +66,6 @@ func (c *converter) findPools() {
 
 		switch other, isShared := c.pools[config.Name]; {
 		case !isValid, p == poolSettings{}:
-		case p.capacity == "":
-			c.refuse(at+".replicas", "has no effect without capacity", "add that key, or remove this one")
 		case bool(config.External):
 			c.refuse(at, "would create or change an external volume",
 				"write name: "+config.Name+" instead of external, which also uses an existing pool volume")
@@ -116,7 +114,7 @@ func (c *converter) poolAttributes(g *group, volume string, b *body) {
 		return
 	}
 
-	b.Set("capacity", string(p.capacity))
+	b.SetNonEmpty("capacity", string(p.capacity))
 	b.SetNonEmpty("replicas", int(p.replicas))
 	switch {
 	case !slices.Contains(c.writtenPools(g), volume) && c.hasOtherWriter(g, volume):

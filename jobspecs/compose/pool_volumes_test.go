@@ -99,7 +99,6 @@ func TestInvalidPoolVolume(t *testing.T) {
 		{"", "x-drover: {capacity: '${UNSET}'}", "4: volumes.vol.x-drover.capacity: invalid value; it is empty"},
 		{"", "x-drover: {capacity: 1GiB, replicas: 9}", "4: volumes.vol.x-drover.replicas: invalid value"},
 		{"", "x-drover: {capacity: 1GiB, replicas: -1}", "4: volumes.vol.x-drover.replicas: invalid value"},
-		{"", "x-drover: {replicas: 1}", "4: volumes.vol.x-drover.replicas: has no effect without capacity"},
 		{"", "x-drover: {replica: 1}", `4: volumes.vol.x-drover.replica: unknown key; did you mean "replicas"?`},
 		{"", "x-drover: 1GiB", "4: volumes.vol.x-drover: is not a mapping"},
 		{"", "external: true, " + pool, "4: volumes.vol.x-drover: would create or change an external volume"},

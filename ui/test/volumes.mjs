@@ -125,7 +125,7 @@ test("a pool volume is created, grows, and does not shrink", async () => {
   await dialog().getByLabel("Replicas").fill("1");
   await confirm("Save");
   const { CapacityMB, Policy } = await pool();
-  assert.deepEqual([CapacityMB, Policy.Replicas, Policy.Snapshots], [64, 1, [{ Every: 24 * 3600e9, Keep: 7 }]]);
+  assert.deepEqual([CapacityMB, Policy.Replicas], [64, 1]);
   await open("");
   await call(cluster.url, "DELETE", "/v1/volume/orders");
 });

@@ -107,8 +107,8 @@ func requestWarnings(snap *state.Snapshot, j *state.Job, r *state.VolumeRequest,
 		return []string{fmt.Sprintf("%s, because another namespace owns %q", ignored, name)}
 	case exists && r.CapacityMB != 0 && r.CapacityMB < v.Pool.CapacityMB:
 		return []string{fmt.Sprintf("volumes never shrink, so %q keeps its %d MiB", name, v.Pool.CapacityMB)}
-	case !exists && r.CapacityMB == 0:
-		return []string{fmt.Sprintf("%q does not exist; set capacity to have it created", name)}
+	case !exists && snap.NewPoolVolume(j.Namespace, r, 0) == nil && r.CapacityMB == 0:
+		return []string{fmt.Sprintf("%q does not exist; set create = true to have it created", name)}
 	}
 	return nil
 }

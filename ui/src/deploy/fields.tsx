@@ -133,7 +133,7 @@ function Volume(p: Props) {
             hint={p.old.mount ? undefined : "Files there outlast the container, and get a daily snapshot."}
             {...field(p, "mount")}
           />
-          <TextField label="Capacity" {...field(p, "capacity")} />
+          <TextField label="Capacity" placeholder="No limit" {...field(p, "capacity")} />
         </div>
         {p.form.values.mount && (
           <CheckField

@@ -25,7 +25,7 @@ export const defaults = {
   hosts: "",
   tls: "", // the generator chooses
   mount: "",
-  capacity: "1GiB",
+  capacity: "",
   replica: false,
   env: [] as EnvRow[],
 };

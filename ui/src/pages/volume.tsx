@@ -172,7 +172,7 @@ function Details({ volume: v }: { volume: VolumeView }) {
     ["Source", v.Network?.Source],
     ["Plugin", v.CSI?.PluginID],
     ["External ID", v.CSI?.ExternalID],
-    ["Capacity", formatCapacity(v) || "not enforced"],
+    ["Capacity", v.Pool?.Grows ? `${formatCapacity(v)}, grows as it fills` : formatCapacity(v) || "not enforced"],
     ["Used", formatUsed(v) + (primaryOf(v)?.Status.Full ? " (full)" : "")],
     ["Snapshots", schedules.join("; ")],
     ["Access modes", v.AccessModes?.join(", ")],

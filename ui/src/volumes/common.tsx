@@ -37,7 +37,7 @@ export const formatLocation = (v: VolumeView) =>
 
 export const primaryOf = (v: VolumeView) => v.Pool?.Members?.find((m) => m.Role === "primary");
 
-/** Returns the capacity of a volume that cannot outgrow it, or "". */
+/** Returns the size of a volume's own file system, or "". */
 export const formatCapacity = (v: VolumeView) =>
   v.Pool ? formatMiB(v.Pool.CapacityMB) : v.CSI && v.Capacity ? formatBytes(v.Capacity) : "";
 

@@ -19,32 +19,38 @@ const replicasHint = "Asynchronous copies on other nodes.";
 const namespaceOption = (namespace: string) => namespace !== "default" && namespace;
 
 const kinds: Record<string, string> = {
-  pool: "A file system of a fixed size, with snapshots and replicas. It moves with its job.",
-  directory: "A plain directory on one node, without a size limit or snapshots.",
+  pool: "A file system on a node, with snapshots. It grows as it fills, and moves with its job.",
   nfs: "An export of an NFS server, which all nodes can mount.",
 };
 
 export function CreateVolume({ namespace }: { namespace: string }) {
-  const initial = { name: "", type: "pool", capacity: "1GiB", replicas: "0", schedule: "daily", source: "" };
+  const initial = { name: "", type: "pool", capacity: "", replicas: "0", schedule: "daily", source: "" };
   const { values: v, bind } = useForm(initial);
   const [name, capacity, schedule] = [v.name.trim(), parseMiB(v.capacity), schedules[v.schedule]!];
   const pool = v.type === "pool";
   const source = v.type === "nfs" && v.source.trim();
+  const capacityProblem = v.capacity.trim() !== "" && capacity < 16 && "Enter at least 16MiB.";
+  const flag = v.schedule !== initial.schedule && (schedule.flag ?? "none");
   const run = async () => {
-    const Policy = { Replicas: +v.replicas, Snapshots: schedule.snapshots };
+    // Without a policy, the cluster applies its defaults, and also accepts a node that has no storage pool.
+    const Policy = flag || +v.replicas > 0 ? { Replicas: +v.replicas, Snapshots: schedule.snapshots } : undefined;
     const settings = pool ? { CapacityMaxMB: capacity, Policy } : source ? { Type: "nfs", Source: source } : {};
     await write(query("v1/volumes", { namespace }), { Name: name, ...settings });
     navigate(volumeURL({ Name: name, Namespace: namespace }));
   };
   const options = flags({
     namespace: namespaceOption(namespace),
-    ...(pool && { capacity: exactSize(capacity), replicas: +v.replicas > 0 && v.replicas, snapshot: schedule.flag }),
+    ...(pool && {
+      capacity: capacity > 0 && exactSize(capacity),
+      replicas: +v.replicas > 0 && v.replicas,
+      snapshot: flag,
+    }),
     ...(source && { type: "nfs", source }),
   });
   return (
     <DialogForm
       submit="Create"
-      ready={name !== "" && source !== "" && (!pool || (capacity >= 16 && !replicasProblem(v.replicas)))}
+      ready={name !== "" && source !== "" && (!pool || (!capacityProblem && !replicasProblem(v.replicas)))}
       command={`drover volume create ${name ? shellQuote(name) : "…"}${options}`}
       run={run}
     >
@@ -52,8 +58,7 @@ export function CreateVolume({ namespace }: { namespace: string }) {
       <SelectField
         label="Type"
         options={[
-          ["pool", "Pool volume"],
-          ["directory", "Directory"],
+          ["pool", "Volume"],
           ["nfs", "NFS share"],
         ]}
         hint={kinds[v.type]}
@@ -62,7 +67,7 @@ export function CreateVolume({ namespace }: { namespace: string }) {
       {v.type === "nfs" && <TextField label="Source" placeholder="nas.example.com:/export/data" {...bind("source")} />}
       {pool && (
         <div class="pair">
-          <TextField label="Capacity" problem={capacity < 16 && "Enter at least 16MiB."} {...bind("capacity")} />
+          <TextField label="Capacity" placeholder="No limit" problem={capacityProblem} {...bind("capacity")} />
           <TextField label="Replicas" hint={replicasHint} problem={replicasProblem(v.replicas)} {...bind("replicas")} />
           <SelectField label="Snapshots" options={scheduleOptions} {...bind("schedule")} />
         </div>
@@ -72,32 +77,36 @@ export function CreateVolume({ namespace }: { namespace: string }) {
 }
 
 export function VolumeSettings({ volume }: { volume: VolumeView }) {
-  const { CapacityMB, Policy } = volume.Pool!;
+  const { CapacityMB, Grows, Policy } = volume.Pool!;
   const had = Policy.Replicas ?? 0;
-  const { values: v, bind } = useForm({ capacity: exactSize(CapacityMB), replicas: `${had}`, schedule: "" });
+  const initial = { capacity: Grows ? "" : exactSize(CapacityMB), replicas: `${had}`, schedule: "" };
+  const { values: v, bind } = useForm(initial);
   const [capacity, schedule] = [parseMiB(v.capacity), schedules[v.schedule]];
+  const setsCapacity = Grows ? v.capacity.trim() !== "" : capacity !== CapacityMB;
+  const shrinks = setsCapacity && capacity < CapacityMB;
   const changes = {
-    ...(capacity > CapacityMB && { CapacityMB: capacity }),
+    ...(setsCapacity && { CapacityMB: capacity }),
     ...(+v.replicas !== had && { Replicas: +v.replicas }),
     ...(schedule && { Snapshots: schedule.snapshots }),
   };
   const options = flags({
     namespace: namespaceOption(namespaceOf(volume)),
-    capacity: capacity > CapacityMB && exactSize(capacity),
+    capacity: setsCapacity && !shrinks && exactSize(capacity),
     replicas: +v.replicas !== had && v.replicas,
     snapshot: schedule && (schedule.flag ?? "none"),
   });
   return (
     <DialogForm
       submit="Save"
-      ready={capacity >= CapacityMB && !replicasProblem(v.replicas) && Object.keys(changes).length > 0}
+      ready={!shrinks && !replicasProblem(v.replicas) && Object.keys(changes).length > 0}
       command={`drover volume update ${shellQuote(volume.Name)}${options}`}
       run={async () => void (await write(volumePath(volume.Name, namespaceOf(volume), "/update"), changes))}
     >
       <div class="pair">
         <TextField
           label="Capacity"
-          problem={capacity < CapacityMB && `A volume cannot shrink. Enter at least ${exactSize(CapacityMB)}.`}
+          placeholder={Grows ? "No limit" : undefined}
+          problem={shrinks && `A volume cannot shrink. Enter at least ${exactSize(CapacityMB)}.`}
           {...bind("capacity")}
         />
         <TextField label="Replicas" hint={replicasHint} problem={replicasProblem(v.replicas)} {...bind("replicas")} />

@@ -90,7 +90,7 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 		s.Volume = text
 		return nil
 	})
-	f.Func("volume-size", "capacity of the volume, in `MiB` or with a unit (1GiB in a new volume)",
+	f.Func("volume-size", "limit for the volume, in `MiB` or with a unit (a new volume grows as it fills)",
 		positive(&s.VolumeMB, values.Memory().Parse))
 	s.VolumeReplicas = f.Int("volume-replicas", 0, "`number` of copies of the volume on other nodes")
 

@@ -200,6 +200,9 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 			"check their resources, ports and constraints")}
 	case isNew:
 		req := api.VolumeCreateRequest{Name: name, Namespace: f.job.Namespace, NodeID: nodeID, Unfilled: true}
+		if !f.job.StoresData(name) {
+			req.Type = api.VolumeTypeCreated
+		}
 		_, err = f.c.CreateVolume(ctx, req, api.WriteOptions{Namespace: f.job.Namespace})
 	}
 

@@ -32,9 +32,9 @@ func newVolumeCreate(a *cli.App) *cobra.Command {
 		Short: "Create a volume",
 		Long: `Create a volume. A job uses it with volume "data" { type = "host" source = "data" }.
 
-With --capacity, it is a pool volume: a file system of that size in a node's storage pool,
-which can have snapshots and asynchronous replicas. Without a capacity, or if no node has
-a storage pool, it is a plain directory. Without --node, the cluster chooses the node.
+The volume is a file system in a node's storage pool. It grows as it fills, unless --capacity
+limits it, and has snapshots. Without --node, the cluster chooses the node. On a node without
+a storage pool, the volume is a plain directory.
 
 With --type nfs or smb, it is a share on a file server that any node can mount.
 
@@ -47,9 +47,9 @@ With --plugin, or a file in Nomad's CSI volume specification, a CSI plugin creat
 Running the file again updates the volume, and expands it if capacity_min is higher.
 
 If containers have already created a Docker volume with that name on the node, its data
-is kept in a plain directory.`,
+is kept.`,
 		Example: `  drover volume create data --node m1
-  drover volume create pg --capacity 20GiB --replicas 1 --snapshot every=1h,keep=24
+  drover volume create pg --replicas 1 --snapshot every=1h,keep=24
   drover volume create media --type nfs --source 10.0.0.5:/media
   drover volume create volume.hcl`,
 		SuggestFor: []string{"add"},
@@ -63,7 +63,7 @@ is kept in a plain directory.`,
 	fs.StringVar(&req.NodePool, "node-pool", "", "choose a node from this pool")
 	fs.StringArrayVar(&req.AccessModes, "access-mode", nil,
 		"allowed access mode, such as single-node-single-writer (repeatable)")
-	fs.StringVar(&cr.capacity, "capacity", "", "size of the volume, such as 10GiB")
+	fs.StringVar(&cr.capacity, "capacity", "", "limit for the size of the volume, such as 10GiB")
 	fs.StringVar(&req.Mode, "mode", "", "permissions of the directory (default 0755)")
 	fs.IntVar(&req.UID, "uid", 0, "user ID that owns the directory")
 	fs.IntVar(&req.GID, "gid", 0, "group ID that owns the directory, or that a CSI plugin gives access to")
@@ -119,12 +119,11 @@ func (cr *creator) submit(ctx context.Context, c *api.Client, req *api.VolumeCre
 		_, err := fmt.Fprintf(cr.Out, "Creating volume %q.\n", req.Name)
 		return err
 	}
-	return (&volumeMonitor{App: cr.App, client: c, name: req.Name, namespace: namespace,
-		directory: req.Type == api.VolumeTypeCreated}).wait(ctx)
+	return (&volumeMonitor{App: cr.App, client: c, name: req.Name, namespace: namespace}).wait(ctx)
 }
 
-// create creates the volume. Earlier releases ignored the capacity in a volume file, so a file that asks for nothing
-// else of a storage pool still yields a directory if no pool accepts it.
+// create creates the volume. Nomad does not enforce the capacity in a volume file, so a file that asks for nothing else
+// of a storage pool yields a volume that grows if no pool has that much space.
 func (cr *creator) create(ctx context.Context, c *api.Client, req *api.VolumeCreateRequest, w api.WriteOptions) error {
 	_, err := c.CreateVolume(ctx, *req, w)
 	refused := errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrInvalid)
@@ -132,11 +131,11 @@ func (cr *creator) create(ctx context.Context, c *api.Client, req *api.VolumeCre
 		req.CapacityMinMB+req.CapacityMaxMB == 0 {
 		return err
 	}
-	req.Type = api.VolumeTypeCreated
-	if _, dirErr := c.CreateVolume(ctx, *req, w); dirErr != nil {
+	req.Grows = true
+	if _, retryErr := c.CreateVolume(ctx, *req, w); retryErr != nil {
 		return err
 	}
-	fmt.Fprintf(cr.Err, "Warning: the volume is a plain directory, so its capacity is not enforced: %s\n", err)
+	fmt.Fprintf(cr.Err, "Warning: the capacity is neither reserved nor enforced: %s\n", err)
 	return nil
 }
 

@@ -76,7 +76,6 @@ type volumeMonitor struct {
 	name         string
 	namespace    string    // "" for the client's namespace
 	to           string    // destination node ID; "" if the volume is being created
-	directory    bool      // the user asked for a plain directory
 	failingSince time.Time // when requests started to fail
 	lastLine     string
 
@@ -139,7 +138,7 @@ func (m *volumeMonitor) report(v *api.VolumeView) (done bool, err error) {
 		return true, fmt.Errorf("volume %q stays on node %s: %s", m.name, v.NodeName, v.Problem)
 	}
 	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n%s", m.name, v.NodeName, describeAwaitedData(v))
-	if m.to == "" && v.Type == api.VolumeTypeCreated && v.RequestedMB() > 0 && !m.directory {
+	if m.to == "" && v.Type == api.VolumeTypeCreated && v.RequestedMB() > 0 {
 		fmt.Fprintf(m.Err, "Warning: the volume is a plain directory, so its capacity is not enforced. For a pool "+
 			"volume, node %s needs a storage pool; `drover doctor` on it checks that.\n", v.NodeName)
 	}

@@ -52,6 +52,9 @@ func formatUsage(p *state.PoolVolume) string {
 		return text
 	}
 	text += ", " + humanize.Bytes(m.Status.UsedMB<<20) + " used"
+	if p.Grows {
+		text += ", grows as it fills"
+	}
 	if m.Status.Full {
 		text += " (full)"
 	}

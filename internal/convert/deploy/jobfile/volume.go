@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// defaultVolumeMB is the capacity of a new volume in a cluster that cannot grow volumes yet.
 const defaultVolumeMB = 1024
 
 var errOneWriter = errors.New("a volume has one writer, so the count cannot be more than 1\n" +
@@ -77,11 +78,13 @@ func (e *editor) addVolume(label, source, mount string) error {
 	volume := e.groupBlock.add("volume", label)
 	volume.set("source", quote(source))
 	volume.set("access_mode", quote("single-node-single-writer"))
-	volume.set("capacity", quoteSize(cmp.Or(e.VolumeMB, defaultVolumeMB)))
+	switch {
+	case e.VolumeMB != 0 || e.level < feature.GrowingVolumes:
+		volume.set("capacity", quoteSize(cmp.Or(e.VolumeMB, defaultVolumeMB)))
+	case !e.unpooled: // the name may be that of a host volume, which cannot be created
+		volume.set("create", true)
+	}
 	e.editReplicas(volume, 0)
-	snapshot := volume.add("snapshot")
-	snapshot.set("every", quote("24h"))
-	snapshot.set("keep", 7)
 
 	b := e.taskBlock.add("volume_mount")
 	b.set("volume", quote(label))
@@ -103,7 +106,7 @@ func (e *editor) configureVolume(label string) error {
 	switch {
 	case e.VolumeMB == 0 && e.VolumeReplicas == nil:
 		return nil
-	case old.CapacityMB == 0:
+	case old.CapacityMB == 0 && !old.Create:
 		return fmt.Errorf("job %q does not define the size of volume %q; change it with `drover volume update`",
 			e.job.ID, old.Source)
 	case e.VolumeMB != 0 && int64(e.VolumeMB) < old.CapacityMB:
