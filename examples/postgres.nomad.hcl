@@ -16,8 +16,8 @@ job "postgres" {
     singleton = true # never runs twice, not even during a network partition
 
     volume "data" {
-      source         = "postgres" # created by the first placement, and kept when the job is deleted
-      capacity       = "1GiB"     # enforced; raise it at any time
+      source         = "postgres" # kept when the job is deleted
+      create         = true       # by the first placement; it grows as it fills
       replicas       = 1          # on another node, updated every 10 seconds
       failover_after = "5m"       # longer than a reboot: a node that returns in time has lost nothing
 

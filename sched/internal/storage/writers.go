@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
 
@@ -89,7 +90,11 @@ func (i inspector) inspectWriters() {
 }
 
 // sharesByDefault reports whether a user is a further allocation of a group that writes without an access mode.
+// A Compose file has no key for that.
 func (i inspector) sharesByDefault(u User) bool {
+	if imagevolume.PassedOn(u.Job, u.Group) {
+		return false
+	}
 	return u.Index > 0 && slices.ContainsFunc(i.snap.VolumeRequests(u.Job, u.Group), func(r state.VolumeRequest) bool {
 		return r.Source == i.v.Name && !r.ReadOnly && !r.Named() && r.AccessMode == ""
 	})
