@@ -54,15 +54,14 @@ demo: deps-postgres build $(BIN)/hello ## run a job on three nodes, revert a bro
 	@KEEP="$(KEEP)" DRIVER="$(DRIVER)" $(BIN)/demo --drover $(BIN)/drover --hello $(BIN)/hello
 
 TESTRUN = DROVER_BIN=$(abspath $(BIN))/drover HELLO_BIN=$(abspath $(BIN))/hello $(GO) run ./internal/testing/testrun
-.PHONY: test-full test-rest test-build race-build
+.PHONY: test-full test-rest test-build
 
 # Compiles the tests without linking them.
 test-build:
 	@$(COMPILE) list -p $(CORES) -test -export -deps ./... >/dev/null
 
-# With SKIP_RACE_CORE=1, test and the following test-rest leave out the packages that race-core runs.
 test: deps-test build $(BIN)/hello ## run the fast tests and one real cluster, and list what was skipped
-	@$(TESTRUN) first $(if $(filter 1,$(SKIP_RACE_CORE)),-except $(RACE_CORE))
+	@$(TESTRUN) first
 
 test-full: deps-test build $(BIN)/hello ## run both tiers of Go tests, including the slow ones and the real clusters
 	@$(TESTRUN) full
@@ -71,7 +70,7 @@ test-rest: deps-test build $(BIN)/hello ## run only the tests that the last make
 	@$(TESTRUN) rest
 
 # One at a time, because the drills need an idle machine.
-SUITES ?= test-cli test-peers test-sso test-data test-apps test-otlp test-windows properties fuzz soak-jobs soak drills
+SUITES ?= race-core test-cli test-peers test-sso test-data test-apps test-otlp test-windows properties fuzz soak-jobs soak drills
 .PHONY: test-release vulncheck
 
 test-release: ## run the suites that CI leaves out, except the virtual machines, and list those that fail (SUITES="soak drills")
@@ -112,10 +111,6 @@ race: ## run all tests except e2e with the race detector
 
 RACE_CORE = ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
   ./agent/peers ./agent/alerts ./checks ./agent/node/... ./agent/server/... ./api/server/... ./network/proxy
-
-# Compiles the tests of race-core without linking them.
-race-build:
-	CGO_ENABLED=1 $(COMPILE) list -p $(CORES) -race -test -export -deps $(RACE_CORE) >/dev/null
 
 race-core: deps-test build $(BIN)/hello ## run all tests of the most concurrent packages, with the race detector where they allow it
 	@$(TESTRUN) race $(RACE_CORE)

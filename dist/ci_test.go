@@ -15,7 +15,7 @@ import (
 // fakeMake records its target, which is its last argument, and fails if $FAILING lists it.
 const fakeMake = `#!/usr/bin/env bash
 target=${*: -1}
-echo "$target${SKIP_RACE_CORE:+:without-race}${FULL_REPEATS:+:repeats}" >>"$MADE"
+echo "$target${FULL_REPEATS:+:repeats}" >>"$MADE"
 echo "output of $target"
 [[ " $FAILING " != *" $target "* ]]
 `
@@ -66,22 +66,18 @@ func runCI(t *testing.T, failing string, args ...string) (result ciResult) {
 }
 
 func TestCIRunsEveryStepThatCanRun(t *testing.T) {
-	all := []string{
-		"build", "check", "deps", "race-build", "race-core", "test-build", "test-rest", "test-ui",
-		"test:without-race:repeats",
-	}
+	all := []string{"build", "check", "deps", "test-build", "test-rest", "test-ui", "test:repeats"}
 	needBuild := []string{
-		"NOT RUN race-build, which needs build", "NOT RUN race-core, which needs build",
 		"NOT RUN test, which needs build", "NOT RUN test-build, which needs build",
 		"NOT RUN test-rest, which needs build", "NOT RUN test-ui, which needs build",
 	}
 
 	for failing, want := range map[string]ciResult{
-		"":                      {all, nil, 0},
-		"test":                  {all, []string{"FAIL test"}, 1},
-		"check":                 {all, []string{"FAIL check"}, 1},
-		"test-build race-build": {all, []string{"FAIL race-build", "FAIL test-build"}, 1},
-		"test test-ui check":    {all, []string{"FAIL check", "FAIL test", "FAIL test-ui"}, 1},
+		"":                   {all, nil, 0},
+		"test":               {all, []string{"FAIL test"}, 1},
+		"check":              {all, []string{"FAIL check"}, 1},
+		"test-build":         {all, []string{"FAIL test-build"}, 1},
+		"test test-ui check": {all, []string{"FAIL check", "FAIL test", "FAIL test-ui"}, 1},
 
 		"build": {[]string{"build", "check", "deps"}, slices.Concat([]string{"FAIL build"}, needBuild), 1},
 		"deps": {[]string{"check", "deps"},
@@ -93,8 +89,15 @@ func TestCIRunsEveryStepThatCanRun(t *testing.T) {
 	}
 }
 
+func TestCIRunsTheRaceDetectorOnRequest(t *testing.T) {
+	want := ciResult{Made: []string{"build", "deps", "race-core"}}
+	if diff := cmp.Diff(want, runCI(t, "", "race")); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
 func TestCIRefusesUnknownParts(t *testing.T) {
-	for _, args := range [][]string{{"tests"}, {"checks", "race-ui"}} {
+	for _, args := range [][]string{{"tests"}, {"checks", "ui"}} {
 		if diff := cmp.Diff(ciResult{Code: 2}, runCI(t, "", args...)); diff != "" {
 			t.Errorf("%q (-want +got):\n%s", args, diff)
 		}

@@ -29,7 +29,7 @@ jobs:
     with:
       part: second-tier
 
-  race-ui:
+  ui:
     uses: ./.github/workflows/ci-part.yml
     with:
-      part: race-ui
+      part: ui

@@ -12,11 +12,14 @@ jobs:
   tests:
     uses: ./.github/workflows/ci.yml
 
+  race:
+    uses: ./.github/workflows/race.yml
+
   vulnerabilities:
     uses: ./.github/workflows/vulncheck.yml
 
   release:
-    needs: [tests, vulnerabilities]
+    needs: [tests, race, vulnerabilities]
     permissions:
       contents: write
     runs-on: ubuntu-24.04

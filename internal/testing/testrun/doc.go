@@ -1,9 +1,9 @@
 // Command testrun runs a part of the test suite from the repository root, and displays the results with gotestsum.
 //
-//	testrun first [-except PACKAGE...]   go test -short, then one real cluster
-//	testrun rest                         what the last run of the first tier skipped as slow
-//	testrun full                         all tests
-//	testrun race PACKAGE...              all tests of the packages, with the race detector where they allow it
+//	testrun first             go test -short, then one real cluster
+//	testrun rest              what the last run of the first tier skipped as slow
+//	testrun full              all tests
+//	testrun race PACKAGE...   all tests of the packages, with the race detector where they allow it
 //
 // Unless CI is true, the first tier reuses the results of unchanged packages that start no other program.
 //

@@ -18,7 +18,7 @@ const (
 func main() {
 	name, patterns, ok := parseArgs(os.Args[1:])
 	if !ok {
-		fmt.Fprintln(os.Stderr, "usage: testrun first [-except PACKAGE...] | rest | full | race PACKAGE...")
+		fmt.Fprintln(os.Stderr, "usage: testrun first | rest | full | race PACKAGE...")
 		os.Exit(2)
 	}
 
@@ -33,8 +33,6 @@ func parseArgs(args []string) (name string, patterns []string, ok bool) {
 	switch {
 	case len(args) == 1 && slices.Contains([]string{"first", "rest", "full"}, args[0]):
 		return args[0], nil, true
-	case len(args) > 2 && args[0] == "first" && args[1] == "-except":
-		return args[0], args[2:], true
 	case len(args) > 1 && args[0] == "race":
 		return args[0], args[1:], true
 	}
@@ -48,15 +46,15 @@ func runTier(name string, patterns []string) error {
 		}
 	}
 
-	packages, err := matchPackages(patterns)
-	if err != nil {
-		return err
-	}
 	if name == "race" {
+		packages, err := matchPackages(patterns)
+		if err != nil {
+			return err
+		}
 		return displayed(name, func(r *runner) error { return r.runWithDetector(".", "-race", packages) })
 	}
 
-	queues, err := plan(name, packages)
+	queues, err := plan(name)
 	if err != nil {
 		return err
 	}
@@ -104,13 +102,13 @@ func (r *runner) runAndSaveSlow(queues []queue, path string) error {
 	return errors.Join(failure, err)
 }
 
-// plan returns the commands of a tier, for all packages but those in except.
-func plan(name string, except []string) ([]queue, error) {
+// plan returns the commands of a tier.
+func plan(name string) ([]queue, error) {
 	packages, cacheable, err := listPackages(".")
 	if err != nil {
 		return nil, err
 	}
-	packages = slices.DeleteFunc(testOrder(packages), func(pkg string) bool { return slices.Contains(except, pkg) })
+	packages = testOrder(packages)
 
 	switch name {
 	case "first":

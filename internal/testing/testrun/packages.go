@@ -28,10 +28,6 @@ func listPackages(dir string) (packages []string, cacheable map[string]bool, err
 
 // matchPackages returns the packages that patterns such as ./agent/... match.
 func matchPackages(patterns []string) ([]string, error) {
-	if len(patterns) == 0 {
-		return nil, nil
-	}
-
 	out, err := goList(".", patterns...)
 	return strings.Fields(strings.ReplaceAll(out, module, ".")), err
 }

@@ -47,34 +47,8 @@ func TestWhatTheDetectorLeavesOutRunsWithoutIt(t *testing.T) {
 	}
 }
 
-func TestFirstTierLeavesOutOnlyTheGivenPackages(t *testing.T) {
+func TestUnknownPackageIsRefused(t *testing.T) {
 	t.Chdir("../../..")
-	packagesOf := func(except ...string) (all []string) {
-		others, err := matchPackages(except)
-		if err != nil {
-			t.Fatal(err)
-		}
-		queues, err := plan("first", others)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		for _, q := range queues {
-			for _, c := range q.commands {
-				all = append(all, c.packages...)
-			}
-		}
-		return all
-	}
-
-	// testOrder puts api/server at the front whether it is listed or not.
-	without := packagesOf("./api/server", "./internal/testing/simnet/...")
-	missing := slices.DeleteFunc(packagesOf(), func(pkg string) bool { return slices.Contains(without, pkg) })
-	slices.Sort(missing)
-	if want := []string{"./api/server", "./internal/testing/simnet"}; !slices.Equal(missing, want) {
-		t.Errorf("left out %q, want %q", missing, want)
-	}
-
 	if _, err := matchPackages([]string{"./gone"}); err == nil {
 		t.Error("a package that does not exist was accepted")
 	}
