@@ -45,6 +45,10 @@ type PoolVolumeStatus struct {
 	Restore uint64 `json:",omitempty"`
 	// Foreign is set for an image without an assignment that is not known to be from this cluster.
 	Foreign bool `json:",omitempty"`
+	// CeilingMB is the highest PoolAssignment.CeilingMB that the node may still act on.
+	CeilingMB int64 `json:",omitempty"`
+	// WantsMore is set while the volume needs a higher ceiling.
+	WantsMore bool `json:",omitempty"`
 }
 
 // PoolSyncResponse lists all assignments of a node. A volume that is not listed must be left alone.
@@ -94,6 +98,9 @@ type PoolAssignment struct {
 	// Restore identifies the restore of a snapshot that is replacing the contents. The primary neither mounts nor
 	// replicates the volume meanwhile. From level 7 on.
 	Restore uint64 `json:",omitempty"`
+	// Grows lets the primary exceed CapacityMB as the volume fills, up to CeilingMB unless that is 0. From level 8 on.
+	Grows     bool  `json:",omitempty"`
+	CeilingMB int64 `json:",omitempty"`
 }
 
 // SyncPool reports a node's pool volumes to the leader and waits for its assignments.

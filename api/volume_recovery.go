@@ -15,6 +15,7 @@ type OrphanedImage struct {
 	Generation uint64 // a higher one has newer data
 	Primary    bool   // tasks wrote to this copy; otherwise it may lack the latest writes
 	CapacityMB int64
+	Grows      bool `json:",omitempty"` // the volume had no stated capacity
 }
 
 // VolumeAdoptRequest selects among the orphaned images with a volume's name. By default, there must be a single former

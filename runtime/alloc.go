@@ -78,6 +78,7 @@ type alloc struct {
 	probeOutputs map[string]probeOutput // by check ID
 	taskLogs     map[string]*taskLog
 	volumePaths  map[string]string // see mountedVolumes
+	holds        map[hold]bool     // see addHold
 
 	withheld map[string]map[int][]byte // by task, see withheldTexts; guarded by mu
 }

@@ -213,6 +213,10 @@ func (t *task) start(ctx context.Context) {
 	defer t.launching.Store(false)
 	index := t.a.record().Alloc.VariablesIndex
 	started, kind, err := t.launch(t.killCtx)
+	defer t.a.dropHolds(t.name)
+	if err != nil { // now, because a retry waits first
+		t.a.dropHolds(t.name)
+	}
 	switch {
 	case err == nil && ctx.Err() == nil:
 		t.startRetries, t.needsConfirmation = 0, false
@@ -451,6 +455,11 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 	case t.isPoststop() && x.Signal == int(syscall.SIGKILL) && !x.OOM: // a user has killed a hanging poststop task
 		t.persist(ctx, markDead, exited, newEvent(EventNotRestarting,
 			"a poststop task that was killed is not restarted"))
+	case t.a.outgrewVolume(ctx, t.name):
+		t.persist(ctx, func(tr *taskRecord) {
+			markPending(tr)
+			tr.State.Restarts++
+		}, exited, newCodedEvent(EventRestarting, cause.Other, "a volume is full, and grows before the next start"))
 	default:
 		crash := t.crashTail(ctx, x)
 		explainExecFormat(&exited, crash)

@@ -175,6 +175,7 @@ func (a *alloc) mountVolumes(ctx context.Context, task string) (string, error) {
 		if err := a.mountVolume(ctx, use); err != nil {
 			return mountFailure(use, err)
 		}
+		a.addHold(task, key)
 	}
 	return "", nil
 }

@@ -91,7 +91,8 @@ func (v BackupVolume) Size() int64 {
 // BackupVolumeSettings are given to a volume that a restore creates.
 type BackupVolumeSettings struct {
 	AccessModes []string     `json:",omitempty"`
-	Policy      VolumePolicy `json:",omitzero"` // of a pool volume
+	Policy      VolumePolicy `json:",omitzero"`  // of a pool volume
+	Grows       bool         `json:",omitempty"` // see PoolVolume.Grows; from level 8 on
 }
 
 // BackupImage is an imported image in a backup.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 )
 
@@ -217,8 +218,10 @@ func (s *Snapshot) RestoredVolume(r *VolumeRestore) *Volume {
 		v.dropDirectory()
 		v.NodeID = ""
 		if old.Pool != nil {
-			v.Pool = &PoolVolume{CapacityMB: old.Pool.CapacityMB, Policy: old.Pool.Policy}
+			v.Pool = &PoolVolume{CapacityMB: old.Pool.CapacityMB, Policy: old.Pool.Policy, Grows: old.Pool.Grows}
 		}
+	case r.From.Type == VolumeTypePool && saved.Grows && s.meta.Level >= feature.GrowingVolumes:
+		v.Pool = &PoolVolume{CapacityMB: r.From.restoredCapacityMB(), Policy: saved.Policy, Grows: true}
 	case r.From.Type == VolumeTypePool:
 		v.Pool = &PoolVolume{CapacityMB: r.From.CapacityMB, Policy: saved.Policy}
 	default:

@@ -274,7 +274,9 @@ func (t *tx) recreateVolume(r *VolumeRestore, nodeID string) error {
 			return err
 		}
 		v.NodeID, v.Copy, r.PoolID = nodeID, nil, id
+		grows := v.Pool.Grows
 		v.Pool = poolvolume.New(id, v.Pool.CapacityMB, v.Pool.Policy, nodeID, t.poolStep())
+		v.Pool.Grows = grows
 	}
 
 	t.putVolume(v, from)

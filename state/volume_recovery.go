@@ -328,11 +328,16 @@ type AdoptVolume struct {
 	Replicated bool   // another node has a copy, which a volume without replicas would delete
 	CapacityMB int64
 	Time       int64
+
+	Grows bool `json:",omitempty"` // see PoolVolume.Grows; from level 8 on
 }
 
 func (c AdoptVolume) info() commandInfo {
-	return commandInfo{kind: "AdoptVolume", level: feature.VolumeRecovery, at: c.Time, request: c.RequestID,
-		object: "volume " + c.Name}
+	level := feature.VolumeRecovery
+	if c.Grows {
+		level = feature.GrowingVolumes
+	}
+	return commandInfo{kind: "AdoptVolume", level: level, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
 }
 
 func (c AdoptVolume) apply(t *tx) (any, error) {
@@ -352,7 +357,7 @@ func (c AdoptVolume) apply(t *tx) (any, error) {
 	}
 
 	v.Pool = &PoolVolume{ID: c.ID, CapacityMB: max(c.CapacityMB, v.Pool.CapacityMB), Policy: v.Pool.Policy,
-		Adopted: true}
+		Adopted: true, Grows: c.Grows || v.Pool.Grows}
 	if c.Replicated {
 		v.Pool.Policy.Replicas = max(1, v.Pool.Policy.Replicas)
 	}

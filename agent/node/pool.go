@@ -30,6 +30,7 @@ func (c *Client) openPool(ctx context.Context) (err error) {
 		NodeID: c.cfg.NodeID, Peers: c.peers, Logger: c.log,
 		Session: c.poolSession, CopyDir: c.volumes.copyForConversion, Changed: c.LookAgain,
 		Restart: func(use runtime.VolumeUse, reason string) { c.runner.RestartForVolume(use, reason) },
+		InUse:   func(use runtime.VolumeUse) bool { return c.runner.UsesVolume(use) },
 		Rate:    func() int64 { return int64(c.agent.Config().Client.StoragePool.ReplicationRate) << 20 },
 	})
 	if err == nil {

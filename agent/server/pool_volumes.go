@@ -39,6 +39,7 @@ func (s *Server) SyncPool(ctx context.Context, req *api.PoolSyncRequest) (*api.P
 	defer timer.Stop()
 	for expired := false; ; {
 		changed := s.store.Watch(state.KeyVolumes(), state.KeyNodes())
+		ceilingsChanged := t.pools.CeilingsChanged()
 		resp := t.pools.Response(s.store.Snapshot(), req.NodeID)
 		if expired || resp.Digest != req.Digest {
 			changed.Stop()
@@ -47,6 +48,7 @@ func (s *Server) SyncPool(ctx context.Context, req *api.PoolSyncRequest) (*api.P
 		}
 		select {
 		case <-changed.C():
+		case <-ceilingsChanged:
 		case <-timer.C:
 			expired = true
 		case <-t.done:

@@ -63,7 +63,7 @@ func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, erro
 	return c.commit(state.AdoptVolume{
 		RequestID: c.requestID, Namespace: chosen.Namespace, Name: cmp.Or(req.As, chosen.Name), NodeID: chosen.NodeID,
 		ID: chosen.ID, Generation: newest, Live: chosen.Primary && chosen.Generation == newest,
-		Replicated: len(copies) > 1, CapacityMB: chosen.CapacityMB, Time: c.s.b.Now(),
+		Replicated: len(copies) > 1, CapacityMB: chosen.CapacityMB, Grows: chosen.Grows, Time: c.s.b.Now(),
 	})
 }
 

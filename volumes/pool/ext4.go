@@ -25,6 +25,9 @@ const (
 	ext4GroupSize   = 128 << 20
 	// ext4MinGroup is the size below which ext4 may leave a last block group unused.
 	ext4MinGroup = 10 << 20
+	// bytesPerInode also applies to the space that growth adds.
+	bytesPerInode  = 8192
+	growingJournal = 64 << 20
 )
 
 // findTool returns the path of a program from e2fsprogs or xfsprogs, whose directory may be missing from PATH.
@@ -56,11 +59,17 @@ func runTool(ctx context.Context, name string, args ...string) error {
 	return nil
 }
 
-func (*kernel) format(ctx context.Context, image string) error {
+func (*kernel) format(ctx context.Context, image string, grows bool) error {
 	// The image is sparse, so the journal is already zeroed. Initializing the inode tables now writes nothing, and
 	// keeps the kernel from doing it in the background.
-	return runTool(ctx, "mkfs.ext4", "-q", "-F", "-b", "4096", "-I", "256", "-i", "8192", "-m", "0", "-O", ext4Features,
-		"-E", "lazy_itable_init=0,lazy_journal_init=1", image)
+	args := []string{"-q", "-F", "-b", "4096", "-I", "256", "-i", fmt.Sprint(bytesPerInode), "-m", "0",
+		"-O", ext4Features, "-E", "lazy_itable_init=0,lazy_journal_init=1"}
+
+	// The journal keeps its size when the file system grows. It may take a quarter of the first size.
+	if info, err := os.Stat(image); err == nil && grows {
+		args = append(args, "-J", fmt.Sprint("size=", max(4, min(growingJournal, info.Size()/4)>>20)))
+	}
+	return runTool(ctx, "mkfs.ext4", append(args, image)...)
 }
 
 func (k *kernel) mount(ctx context.Context, image, dir string, readOnly bool) error {
@@ -114,6 +123,29 @@ func (*kernel) growMounted(image, dir string) error {
 
 func (*kernel) growImage(ctx context.Context, image string) error {
 	return runTool(ctx, "resize2fs", "-f", image) // without -f it demands e2fsck, which would create lost+found
+}
+
+func (*kernel) shrinkImage(ctx context.Context, image string, size int64) error {
+	if err := runTool(ctx, "resize2fs", "-f", image, fmt.Sprint(size>>10, "K")); err != nil {
+		return err
+	}
+	if err := os.Truncate(image, size); err != nil {
+		return err
+	}
+	return checkImage(ctx, image) // shrinking moves blocks and inodes
+}
+
+func (*kernel) growsOnline() bool { return hasCapability(unix.CAP_SYS_RESOURCE) }
+
+func (*kernel) space(dir string) (Space, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return Space{}, &os.PathError{Op: "statfs", Path: dir, Err: err}
+	}
+	return Space{
+		Size: int64(st.Blocks) * st.Bsize, Free: int64(st.Bavail) * st.Bsize,
+		Inodes: int64(st.Files), FreeInodes: int64(st.Ffree),
+	}, nil
 }
 
 // ext4Size reads the size of a file system from its superblock.

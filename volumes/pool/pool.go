@@ -61,6 +61,11 @@ type Pool struct {
 	cfg   Config
 	sys   system
 	locks keylock.Set // by volume ID; held while a live image is created, replaced, cloned, mounted or unmounted
+	// resizing is held while a live image grows, or is mounted or unmounted. It is taken after locks, which Expand does
+	// not wait for.
+	resizing keylock.Set
+
+	sizing sync.Mutex // held from choosing a head start until it is admitted; taken before admitting
 
 	// admitting is held from checking the budget until the change is visible. It is taken after locks and before mu.
 	admitting  sync.Mutex
@@ -115,8 +120,8 @@ type system interface {
 	cloneAtOnce(ctx context.Context, dst, src *os.File) error
 	extents(f *os.File) ([]extent, error)
 
-	// format creates an empty file system in an image.
-	format(ctx context.Context, image string) error
+	// format creates an empty file system in an image. grows prepares it for a much larger size.
+	format(ctx context.Context, image string, grows bool) error
 	// mount creates dir and mounts the image there, unless it is mounted there already.
 	mount(ctx context.Context, image, dir string, readOnly bool) error
 	// unmount unmounts and removes dir, and waits until nothing uses the image. image may be "".
@@ -128,6 +133,12 @@ type system interface {
 	growMounted(image, dir string) error
 	// growImage does the same for an image that is not mounted.
 	growImage(ctx context.Context, image string) error
+	// shrinkImage reduces an image that is not mounted, and its file system.
+	shrinkImage(ctx context.Context, image string, size int64) error
+	// growsOnline reports whether growMounted works without ErrNeedsRemount.
+	growsOnline() bool
+	// space describes the file system that is mounted at dir.
+	space(dir string) (Space, error)
 
 	// whileFrozen calls f while the file systems that are mounted at dirs are flushed and cannot change.
 	whileFrozen(dirs []string, f func() error) error

@@ -28,14 +28,7 @@ func (p *Pool) Restore(ctx context.Context, id, name, keepAs string) error {
 // finish, which installs them by calling its argument.
 func (p *Pool) Replace(ctx context.Context, id string, fill func(dir string) error,
 	finish func(install func(keepAs string) error) error) error {
-	v, err := p.Volume(ctx, id)
-	if err != nil {
-		return err
-	}
-	dir, _, err := p.live(ctx, id)
-	if err == nil {
-		err = p.admitReplaced(ctx, dir, "", nil, func() error { return p.checkHeadroom(ctx) })
-	}
+	v, dir, err := p.prepareReplace(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -46,6 +39,17 @@ func (p *Pool) Replace(ctx context.Context, id string, fill func(dir string) err
 	}
 	defer t.discard()
 	return finish(func(keepAs string) error { return p.replaceLive(ctx, id, t, "", keepAs) })
+}
+
+// prepareReplace returns a volume and its directory, if the pool could keep its present contents.
+func (p *Pool) prepareReplace(ctx context.Context, id string) (v Volume, dir string, err error) {
+	if v, err = p.Volume(ctx, id); err != nil {
+		return v, "", err
+	}
+	if dir, _, err = p.live(ctx, id); err != nil {
+		return v, "", err
+	}
+	return v, dir, p.admitReplaced(ctx, dir, "", nil, func() error { return p.checkHeadroom(ctx) })
 }
 
 // replaceLive makes t the live image, and the previous one the snapshot keepAs. See admitReplaced for source.

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sys/unix"
@@ -22,19 +23,62 @@ const defaultSimulatedSize = 100 << 30
 type simulated struct {
 	dir  string
 	size int64
+
+	mountedSizes sync.Map // an int64 by mount point; the size of the file system
 }
 
 func (s *simulated) root() string { return filepath.Join(s.dir, "volumes") }
 
-func (*simulated) probe() error                            { return nil }
-func (*simulated) close(context.Context, bool) error       { return nil }
-func (s *simulated) limit() (int64, error)                 { return cmp.Or(s.size, defaultSimulatedSize), nil }
-func (*simulated) reserve(int64) error                     { return nil }
-func (*simulated) settle()                                 {}
-func (*simulated) format(context.Context, string) error    { return nil }
-func (*simulated) mounted(dir string) bool                 { return exists(dir) }
-func (*simulated) growMounted(_, _ string) error           { return nil }
-func (*simulated) growImage(context.Context, string) error { return nil }
+func (*simulated) probe() error                               { return nil }
+func (*simulated) close(context.Context, bool) error          { return nil }
+func (s *simulated) limit() (int64, error)                    { return cmp.Or(s.size, defaultSimulatedSize), nil }
+func (*simulated) reserve(int64) error                        { return nil }
+func (*simulated) settle()                                    {}
+func (*simulated) format(context.Context, string, bool) error { return nil }
+func (*simulated) mounted(dir string) bool                    { return exists(dir) }
+func (*simulated) growImage(context.Context, string) error    { return nil }
+
+// growsOnline is true unless the pool's directory has a file named grows-offline.
+func (s *simulated) growsOnline() bool { return !exists(filepath.Join(s.dir, "grows-offline")) }
+
+func (s *simulated) growMounted(image, dir string) error {
+	info, err := os.Stat(image)
+	if err != nil {
+		return err
+	}
+	if size, known := s.mountedSizes.Load(dir); known && size != info.Size() && !s.growsOnline() {
+		return ErrNeedsRemount
+	}
+	s.mountedSizes.Store(dir, info.Size())
+	return nil
+}
+
+func (*simulated) shrinkImage(_ context.Context, image string, size int64) error {
+	return os.Truncate(image, size)
+}
+
+// space counts the lengths of the files, and has no limit for their number.
+func (s *simulated) space(dir string) (Space, error) {
+	if _, known := s.mountedSizes.Load(dir); !known { // an earlier agent has mounted it
+		if err := s.growMounted(filepath.Join(s.root(), filepath.Base(dir), liveFile), dir); err != nil {
+			return Space{}, err
+		}
+	}
+	stored, _ := s.mountedSizes.Load(dir)
+	size, _ := stored.(int64)
+
+	free := size
+	err := filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() { // a task may have just removed it
+			free -= info.Size()
+		}
+		return nil
+	})
+	return Space{Size: size, Free: max(0, free)}, err
+}
 
 func (s *simulated) open(_ context.Context, create bool) (string, error) {
 	if !create && !exists(s.root()) {
@@ -101,7 +145,7 @@ func (*simulated) extents(f *os.File) (all []extent, err error) {
 	return all, err
 }
 
-func (*simulated) mount(_ context.Context, image, dir string, _ bool) error {
+func (s *simulated) mount(_ context.Context, image, dir string, _ bool) error {
 	if exists(dir) {
 		return nil
 	}
@@ -110,6 +154,10 @@ func (*simulated) mount(_ context.Context, image, dir string, _ bool) error {
 		return err
 	}
 	defer f.Close() // read-only
+	if info, err := f.Stat(); err == nil {
+		s.mountedSizes.Store(dir, info.Size())
+	}
+
 	staging := filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir))
 	if err := os.MkdirAll(staging, 0o755); err != nil {
 		return err
@@ -207,6 +255,7 @@ func (s *simulated) unmount(_ context.Context, image, dir string) error {
 			return err
 		}
 	}
+	s.mountedSizes.Delete(dir)
 	return os.RemoveAll(dir)
 }
 

@@ -113,6 +113,10 @@ func (p *Pool) SetRecord(ctx context.Context, id string, data []byte) error {
 // Create creates the live image of a new volume. Unless fill is nil, it is called with the empty root directory, and
 // the volume exists only if it succeeds. Create returns ErrExist if the node has any image of the volume.
 func (p *Pool) Create(ctx context.Context, id string, capacity int64, fill func(dir string) error) error {
+	return p.createImage(ctx, id, capacity, false, fill)
+}
+
+func (p *Pool) createImage(ctx context.Context, id string, capacity int64, grows bool, fill func(string) error) error {
 	defer p.locks.Lock(id)()
 	if v, err := p.Volume(ctx, id); err != nil && !errors.Is(err, ErrNotFound) {
 		return err
@@ -124,7 +128,7 @@ func (p *Pool) Create(ctx context.Context, id string, capacity int64, fill func(
 		return err
 	}
 	defer release()
-	t, err := p.buildImage(ctx, dir, capacity, fill)
+	t, err := p.formatAndFill(ctx, dir, capacity, grows, fill)
 	if err != nil {
 		return err
 	}
@@ -134,12 +138,17 @@ func (p *Pool) Create(ctx context.Context, id string, capacity int64, fill func(
 
 // buildImage returns a synced image of a new file system with the contents that fill writes.
 func (p *Pool) buildImage(ctx context.Context, dir string, capacity int64, fill func(string) error) (tempImage, error) {
+	return p.formatAndFill(ctx, dir, capacity, false, fill)
+}
+
+func (p *Pool) formatAndFill(ctx context.Context, dir string, capacity int64, grows bool,
+	fill func(string) error) (tempImage, error) {
 	t, err := newTempImage(dir)
 	if err != nil {
 		return t, err
 	}
 	if err = t.Truncate(roundUp(capacity, blockSize)); err == nil {
-		err = p.sys.format(ctx, t.Name())
+		err = p.sys.format(ctx, t.Name(), grows)
 	}
 	if err == nil {
 		p.step("after format")
@@ -188,6 +197,7 @@ func (p *Pool) live(ctx context.Context, id string) (dir, image string, err erro
 // Mount mounts a volume unless it is mounted, and returns the mount point.
 func (p *Pool) Mount(ctx context.Context, id string) (string, error) {
 	defer p.locks.Lock(id)()
+	defer p.resizing.Lock(id)()
 	dir, image, err := p.live(ctx, id)
 	if err != nil {
 		return "", err
@@ -209,13 +219,21 @@ func (p *Pool) Mount(ctx context.Context, id string) (string, error) {
 	if !errors.Is(p.sys.growMounted(image, target), ErrNeedsRemount) {
 		return target, nil // the volume is usable at its old size, and Grow reports any error
 	}
-	if err := p.sys.unmount(ctx, image, target); err != nil {
+	if err := p.remount(ctx, dir, image); err != nil && !p.sys.mounted(target) { // likewise
 		return "", err
 	}
-	if err := p.growUnmounted(ctx, dir, image); err != nil {
-		return "", fmt.Errorf("grow volume %s: %w", id, err)
+	return target, nil
+}
+
+// remount unmounts a live image, extends its file system, and mounts it again even if that has failed. The caller holds
+// both locks of the volume.
+func (p *Pool) remount(ctx context.Context, dir, image string) error {
+	target := p.mountDir(filepath.Base(dir))
+	err := p.sys.unmount(ctx, image, target)
+	if err == nil {
+		err = p.growUnmounted(ctx, dir, image)
 	}
-	return target, p.sys.mount(ctx, image, target, false)
+	return errors.Join(err, p.sys.mount(context.WithoutCancel(ctx), image, target, false))
 }
 
 // growUnmounted extends the file system of a cleanly unmounted image. It works on a clone, because resize2fs is not
@@ -244,6 +262,7 @@ func (p *Pool) growUnmounted(ctx context.Context, dir, image string) error {
 // mount namespace, and returns ErrBusy otherwise.
 func (p *Pool) Unmount(ctx context.Context, id string) error {
 	defer p.locks.Lock(id)()
+	defer p.resizing.Lock(id)()
 	dir, err := p.dir(ctx, id, false)
 	if errors.Is(err, ErrNotFound) {
 		return nil
@@ -299,6 +318,12 @@ func (p *Pool) Usage(v Volume) (Usage, error) {
 // next mounted. A smaller capacity has no effect.
 func (p *Pool) Grow(ctx context.Context, id string, capacity int64) error {
 	defer p.locks.Lock(id)()
+	defer p.resizing.Lock(id)()
+	return p.grow(ctx, id, capacity)
+}
+
+// grow implements Grow. The caller holds p.resizing, and also p.locks unless the volume is mounted.
+func (p *Pool) grow(ctx context.Context, id string, capacity int64) error {
 	_, image, err := p.live(ctx, id)
 	if err != nil {
 		return err

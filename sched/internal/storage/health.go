@@ -202,6 +202,9 @@ func (i inspector) inspectPrimary() {
 		p := i.finding("volume has an error", fmt.Sprintf("Node %s: %s", node, sentence.From(status.Problem)))
 		p.NodeIDs = []string{i.v.NodeID}
 		i.out.Problems = append(i.out.Problems, p)
+	case status.GrowthRefused != "":
+		i.reportRefusedGrowth(&status)
+	case i.snap.GrowsOn(i.v, i.v.NodeID): // its node reports a refusal before it is full
 	case status.Full:
 		i.problem("volume is full", fmt.Sprintf("It has no free space or no free inodes; its capacity is %d MiB. "+
 			"Writes fail. %s.", pool.CapacityMB, grow))

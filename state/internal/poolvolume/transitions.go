@@ -224,7 +224,8 @@ func Continue(p *PoolVolume, generation uint64, live bool) {
 // reports a conflict and changes nothing, until an operator fails the volume over to one of them.
 func Adopt(p *PoolVolume, r *PoolReport, at Step) {
 	primary := p.Primary().NodeID
-	*p = PoolVolume{ID: r.ID, CapacityMB: max(p.CapacityMB, r.Status.CapacityMB), Policy: p.Policy, Created: true}
+	*p = PoolVolume{ID: r.ID, CapacityMB: max(p.CapacityMB, r.Status.CapacityMB), Policy: p.Policy, Created: true,
+		Grows: p.Grows}
 	Assign(p, primary, RolePrimary, at)
 }
 
@@ -271,6 +272,10 @@ func recordStatus(p *PoolVolume, m *PoolMember, r *PoolReport, at Step) {
 
 func recordPrimary(p *PoolVolume, m *PoolMember, at Step) {
 	p.Created = p.Created || m.Verified()
+	if p.Grows && m.Verified() { // the image has its space already, so neither a pool nor a quota can refuse this
+		p.CapacityMB = max(p.CapacityMB, min(m.Status.CapacityMB, MaxGrownMB))
+	}
+
 	switch {
 	case !m.Status.ImageLost():
 		m.MissingSince = 0

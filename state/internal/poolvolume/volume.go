@@ -31,6 +31,16 @@ const (
 	MoveToFit   = "fit"   // the allocation does not fit on the node that the volume failed over to
 )
 
+// Reasons why a volume cannot grow.
+const (
+	RefusedByPool    = "pool"    // the primary's storage pool is full
+	RefusedByCeiling = "ceiling" // the quota or the pool of a replica has no room
+	RefusedByError   = "error"   // see PoolStatus.Problem
+)
+
+// MaxGrownMB is the largest capacity that a node can give a volume.
+const MaxGrownMB = 64 << 20
+
 // PoolVolume describes a volume that is a file system image in a node's storage pool.
 type PoolVolume struct {
 	ID         string // never reused; usable as a file name
@@ -111,6 +121,11 @@ type PoolStatus struct {
 	NearlyFull bool `json:",omitempty"` // 90% of the space that files can have is used
 	// SnapshotsMB is the space that its manual and lost snapshots reserve on the node.
 	SnapshotsMB int64 `json:",omitempty"`
+
+	// The remaining fields are stored from level 8 on.
+	Grows bool `json:",omitempty"` // PoolVolume.Grows, as the node has stored it with the image
+	// GrowthRefused is a Refused constant while the primary should grow the volume and cannot.
+	GrowthRefused string `json:",omitempty"`
 }
 
 // PoolMove is a planned change of the primary node, which loses no data.

@@ -11,6 +11,12 @@
 //   - A volume without an assignment is left alone.
 //   - A file system with errors is not replicated, and replicas keep their data from before its repair.
 //
+// # Growth
+//
+// A volume without a stated capacity grows as it fills. That is the exception to the rule about assignments: it needs
+// neither the leader nor the volume's goroutine, which may be busy. The leader only follows the reported size. If the
+// kernel refuses to grow a mounted file system, the tasks restart once the volume is nearly full, and not earlier.
+//
 // # Units
 //
 // The volumes that allocations write together form a unit. Whichever of them a replica requests, the primary captures

@@ -46,6 +46,8 @@ type Config struct {
 	CopyDir func(ctx context.Context, key, dir, to string) error
 	// Restart restarts the tasks that use a volume. It must not wait for them.
 	Restart func(use runtime.VolumeUse, reason string)
+	// InUse reports whether a task of the allocation has the volume mounted, or is about to. It must not block.
+	InUse func(use runtime.VolumeUse) bool
 	// Changed is called when the result of Describe may have changed. It must not block.
 	Changed func()
 }
@@ -66,6 +68,7 @@ type Manager struct {
 	limiter      *rate.Limiter
 	initialPulls limit.Queue[string] // by namespace
 	news         chan struct{}       // signals that a status has changed
+	mounted      chan struct{}       // signals that a volume may need growLoop
 	counters     counters
 
 	stopCtx context.Context // canceled by Shutdown
@@ -84,7 +87,7 @@ func Open(ctx context.Context, cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, pool: pool.New(cfg.Pool), log: cfg.Logger.Named("pool"), volumes: map[string]*volume{},
 		limiter: rate.NewLimiter(rate.Inf, rateBurst),
-		news:    make(chan struct{}, 1), changed: make(chan struct{}),
+		news:    make(chan struct{}, 1), changed: make(chan struct{}), mounted: make(chan struct{}, 1),
 	}
 	var err error
 	if m.uses, err = openUses(cfg.UsesFile, !cfg.Pool.Simulated); err != nil {
@@ -110,6 +113,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	m.start(func() { m.maintainLoop(running) })
 	m.start(func() { m.measureLoop(running) })
 	m.start(func() { m.diskLoop(running) })
+	m.start(func() { m.growLoop(running) })
 	m.mu.Unlock()
 	<-ctx.Done()
 	m.wait()

@@ -42,6 +42,7 @@ type testNode struct {
 
 	unreachable atomic.Value // ID of a volume whose deltas fail
 	restarts    atomic.Int32
+	running     atomic.Bool // a task has the volumes mounted
 }
 
 func check(t *testing.T, err error) {
@@ -58,6 +59,7 @@ func newIsolatedNode(t *testing.T) *testNode {
 		NodeID: dir, Logger: hclog.NewNullLogger(), Rate: func() int64 { return 0 }, Changed: func() {},
 	}}
 	n.cfg.Restart = func(runtime.VolumeUse, string) { n.restarts.Add(1) }
+	n.cfg.InUse = func(runtime.VolumeUse) bool { return n.running.Load() }
 	t.Cleanup(func() { n.halt() })
 	return n
 }

@@ -32,7 +32,16 @@ func (m *Manager) Uses() (all []runtime.VolumeUse) {
 func (m *Manager) IsMountPoint(path string) (bool, error) { return m.pool.IsMounted(path), nil }
 
 // Mount implements runtime.VolumeBackend.
-func (m *Manager) Mount(ctx context.Context, request runtime.VolumeUse) (path string, err error) {
+func (m *Manager) Mount(ctx context.Context, request runtime.VolumeUse) (string, error) {
+	path, err := m.mountUse(ctx, request)
+	if v := m.growingVolume(request); err == nil && v != nil {
+		signal(m.mounted)
+		err = v.growBeforeStart(ctx)
+	}
+	return path, err
+}
+
+func (m *Manager) mountUse(ctx context.Context, request runtime.VolumeUse) (path string, err error) {
 	if u, ok := m.uses.find(request); ok && m.stillMounted(ctx, u) {
 		return u.Path, nil
 	}

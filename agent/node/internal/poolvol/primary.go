@@ -79,7 +79,7 @@ func (w *worker) create(ctx context.Context) error {
 	w.record.Generation = a.Generation
 	err := w.save(ctx)
 	if err == nil {
-		err = w.pool.Create(ctx, w.id, a.CapacityMB<<20, func(root string) error {
+		err = w.createImage(ctx, func(root string) error {
 			if a.FromDir != "" {
 				return w.m.cfg.CopyDir(ctx, a.Key, a.FromDir, root)
 			}
@@ -131,6 +131,9 @@ func (w *worker) seal(ctx context.Context) error {
 // grow extends the volume to its assigned capacity, and reports its size and usage.
 func (w *worker) grow(ctx context.Context) error {
 	growErr := w.pool.Grow(ctx, w.id, w.assignment.CapacityMB<<20)
+	if w.assignment.Grows && errors.Is(growErr, pool.ErrNeedsRemount) { // see volume.makeRoom
+		growErr = nil
+	}
 	if growErr != nil {
 		growErr = fmt.Errorf("cannot grow the volume to %d MiB: %w", w.assignment.CapacityMB, growErr)
 	}

@@ -185,6 +185,7 @@ func (m *Manager) statuses(clusterID string) (all []api.PoolVolumeStatus) {
 		if st.Foreign && v.namespace != "" { // this cluster does not know who owned the key
 			st.Key = v.namespace + "/" + v.key
 		}
+		v.growth.describe(&st)
 		if m.diskErr != nil {
 			st.DiskFailed, st.Ready, st.Problem = true, false, errorText(m.diskErr)
 		}

@@ -36,6 +36,8 @@ type volume struct {
 	control chan struct{} // held while worker is used, by the volume's goroutine or that of a partner
 	worker  *worker
 
+	growing chan struct{} // held while the volume grows; taken after lock
+
 	// Guarded by Manager.mu.
 	key        string
 	assignment *assignment // nil if there is none
@@ -49,6 +51,7 @@ type volume struct {
 	asOf       time.Time          // start of the transfer whose result the replica holds
 	readers    map[string]*reader // the replicas that pull from this node, by node ID
 	inherited  bool               // readers includes the snapshots from before the node became the primary
+	growth     growth
 
 	unit, skipped    []string // see record
 	announced        []string // the unit according to the primary's last response
@@ -62,6 +65,7 @@ func (m *Manager) volumeLocked(ctx context.Context, id string) *volume {
 		v = &volume{
 			m: m, id: id, lock: make(chan struct{}, 1), wake: make(chan struct{}, 1), interrupt: func() {},
 			readers: map[string]*reader{}, control: make(chan struct{}, 1), interruptPartner: func() {},
+			growing: make(chan struct{}, 1),
 		}
 		v.worker = &worker{volume: v, pool: m.pool, log: m.log.With("id", id)}
 		m.volumes[id] = v
@@ -92,6 +96,7 @@ func (v *volume) assign(a *assignment) {
 		v.readers, v.inherited = map[string]*reader{}, false
 	}
 	v.assignment = a
+	v.assignGrowth(a)
 	v.wakeUp()
 }
 

@@ -47,6 +47,9 @@ type record struct {
 	Unit []string `json:",omitempty"`
 	// Skipped lists those of them that were not part of a replica's last transfer.
 	Skipped []string `json:",omitempty"`
+	// Grows and CeilingMB are from the newest assignment. They let a restarted agent grow the volume without a leader.
+	Grows     bool  `json:",omitempty"`
+	CeilingMB int64 `json:",omitempty"`
 }
 
 // worker reconciles one volume. volume.control guards its fields, some of which shadow the published ones.
@@ -132,6 +135,7 @@ func (w *worker) accept(ctx context.Context, a *assignment) error {
 		return err
 	}
 	w.record.Restore, w.record.Epoch, w.record.Cluster = a.restore, a.Epoch, a.cluster
+	w.record.Grows, w.record.CeilingMB = a.Grows, a.CeilingMB
 	return nil
 }
 
@@ -174,6 +178,9 @@ func (w *worker) load(ctx context.Context) error {
 
 	w.m.mu.Lock()
 	w.unit, w.skipped = r.Unit, r.Skipped
+	if w.volume.assignment == nil {
+		w.allowGrowth(r.Grows, r.CeilingMB)
+	}
 	w.m.mu.Unlock()
 	return w.refresh(ctx)
 }
@@ -205,7 +212,7 @@ func (w *worker) hasData() bool { return w.disk.Primary || len(w.disk.Snapshots)
 func (w *worker) describe() {
 	w.status.Generation, w.status.Keeps, w.status.Unit = 0, nil, w.record.Unit
 	w.status.CapacityMB = cmp.Or(w.status.CapacityMB, w.disk.Capacity>>20)
-	w.status.SnapshotsMB = w.pool.SnapshotSpace(w.id) >> 20
+	w.status.SnapshotsMB, w.status.Grows = w.pool.SnapshotSpace(w.id)>>20, w.record.Grows
 	if w.hasData() && !w.status.Missing {
 		w.status.Generation = w.record.Generation
 	}

@@ -190,6 +190,12 @@ type extractFunc func(dir string, limits volumes.Limits) error
 
 // importImage replaces a pool volume with the archive. It returns the snapshot of the previous contents.
 func (m *Manager) importImage(ctx context.Context, req *api.VolumeDataRequest, extract extractFunc) (string, error) {
+	return m.replaceImage(ctx, req, 0, extract)
+}
+
+// replaceImage is like importImage for files of about some size, which is 0 if it is unknown.
+func (m *Manager) replaceImage(ctx context.Context, req *api.VolumeDataRequest, size int64,
+	extract extractFunc) (string, error) {
 	p := m.Pools.Pool()
 	var owner volumes.Owner
 	if err := m.Pools.WithPrimary(req.PoolID, req.Generation, func(a api.PoolAssignment) error {
@@ -209,14 +215,14 @@ func (m *Manager) importImage(ctx context.Context, req *api.VolumeDataRequest, e
 		return "", fmt.Errorf("volume %s is %w", req.Key, pool.ErrBusy)
 	}
 
-	fill := func(dir string) error {
+	fill := func(dir string, capacity int64) error {
 		if err := owner.Apply(dir); err != nil { // unless the archive describes its root
 			return err
 		}
-		return extract(dir, volumes.Limits{Bytes: v.Capacity, Free: func() (int64, error) { return m.available(ctx) }})
+		return extract(dir, volumes.Limits{Bytes: capacity, Free: func() (int64, error) { return m.available(ctx) }})
 	}
 	var previous pool.Snapshot
-	err = p.Replace(ctx, req.PoolID, fill, func(install func(string) error) (err error) {
+	err = m.Pools.Replace(ctx, req.PoolID, size, fill, func(install func(string) error) (err error) {
 		previous, err = m.replace(ctx, req, install)
 		return err
 	})

@@ -100,7 +100,7 @@ func TestRestoreKeepsExistingFiles(t *testing.T) {
 	ctx, m := t.Context(), newManager(t)
 	b, image := backupsOf(t, m), &api.VolumeDataRequest{Key: "a", PoolID: "a", KeepAs: "before"}
 	for want := range 2 { // the first restore replaces an empty volume
-		_, err := b.restoreImage(ctx, image, extractFile)
+		_, err := b.restoreImage(ctx, image, 1, extractFile)
 		must(t, err)
 		wantSnapshots(t, m, "a", want)
 	}

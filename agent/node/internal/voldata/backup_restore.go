@@ -45,7 +45,9 @@ func (b *Backups) Restore(ctx context.Context, req *api.NodeRestoreRequest,
 
 	replace := b.restoreDirectory
 	if v.PoolID != "" {
-		replace = b.restoreImage
+		replace = func(ctx context.Context, v *api.VolumeDataRequest, extract extractFunc) (string, error) {
+			return b.restoreImage(ctx, v, max(1, cmp.Or(req.From.Allocated, req.From.Bytes)), extract)
+		}
 	}
 	res.Previous, err = replace(ctx, &v, func(dir string, limits volumes.Limits) error {
 		t := &transfer{server: b.cfg.Server(req.Gateway), access: req.Access, progress: progress,
@@ -76,9 +78,16 @@ func (m *Manager) hasFiles(ctx context.Context, v *api.VolumeDataRequest, snapsh
 	return !empty, err
 }
 
-// restoreImage is like importImage, but keeps no snapshot of an empty volume.
-func (b *Backups) restoreImage(ctx context.Context, v *api.VolumeDataRequest, extract extractFunc) (string, error) {
-	previous, err := b.m.importImage(ctx, v, extract)
+// restoreImage is like replaceImage, but keeps no snapshot of an empty volume.
+func (b *Backups) restoreImage(ctx context.Context, v *api.VolumeDataRequest, size int64,
+	extract extractFunc) (string, error) {
+	previous, err := b.m.replaceImage(ctx, v, size, extract)
+
+	// The size does not show how many inodes the files need.
+	var refusal *api.Error
+	if errors.As(err, &refusal) && refusal.Code == api.CodeTooLarge && b.m.Pools.Grows(v.PoolID) {
+		previous, err = b.m.importImage(ctx, v, extract)
+	}
 	if err != nil {
 		return "", err
 	}

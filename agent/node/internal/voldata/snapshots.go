@@ -38,6 +38,12 @@ type Pools interface {
 	WithPrimary(id string, generation uint64, do func(api.PoolAssignment) error) error
 	// WithUnit does the same for a volume and those that are written together with it.
 	WithUnit(id string, generation uint64, do func(ids []string) error) error
+
+	// Grows reports whether a volume grows as it fills.
+	Grows(id string) bool
+	// Replace calls Pool.Replace or, for such a volume, Pool.ReplaceGrowing.
+	Replace(ctx context.Context, id string, size int64, fill func(dir string, capacity int64) error,
+		finish func(install func(keepAs string) error) error) error
 }
 
 // Manager serves the requests for the contents of a node's volumes. Set its fields before using it.

@@ -107,6 +107,7 @@ func rowSource(snap *state.Snapshot, v *state.Volume) source {
 	}
 
 	s.entry.CapacityMB, s.entry.Settings.Policy = v.Pool.CapacityMB, v.Pool.Policy
+	s.entry.Settings.Grows = v.Pool.Grows
 	s.request.PoolID, s.request.Generation, s.unborn = v.Pool.ID, v.Pool.Generation, !v.Pool.Created
 	return s
 }

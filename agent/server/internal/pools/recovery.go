@@ -30,6 +30,7 @@ func (t *Tracker) Orphans(snap *state.Snapshot) (all []api.OrphanedImage) {
 			all = append(all, api.OrphanedImage{
 				ID: r.ID, Name: owner.Name, Namespace: owner.Namespaces()[0], NodeID: n.ID, NodeName: n.Name,
 				Generation: r.Status.Generation, Primary: r.Status.Live, CapacityMB: r.Status.CapacityMB,
+				Grows: r.Status.Grows,
 			})
 		}
 	}

@@ -40,8 +40,9 @@ type Tracker struct {
 	mu    sync.Mutex
 	nodes map[string]*nodeReport // by node ID
 
-	cachedAt [3]uint64 // restore generation and indexes of the volumes and nodes in cached
+	cachedAt [4]uint64 // restore generation and indexes of the volumes, nodes and quotas in cached
 	cached   map[string][]api.PoolAssignment
+	ceilings ceilings
 }
 
 type nodeReport struct {
@@ -52,7 +53,7 @@ type nodeReport struct {
 
 // NewTracker returns a tracker without reports.
 func NewTracker() *Tracker {
-	return &Tracker{changed: make(chan struct{}, 1), nodes: map[string]*nodeReport{}}
+	return &Tracker{changed: make(chan struct{}, 1), nodes: map[string]*nodeReport{}, ceilings: newCeilings()}
 }
 
 // Changed receives a value after a report has been recorded. Only one goroutine may receive from it.
@@ -79,6 +80,7 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 		return
 	}
 	t.nodes[req.NodeID] = next
+	t.ceilings.record(snap, req)
 	select {
 	case t.changed <- struct{}{}:
 	default:
@@ -90,6 +92,7 @@ func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date
 	r.Status.Problem, r.Status.Snapshot = clip(s.Problem, maxProblemBytes), clip(s.Snapshot, maxNameBytes)
 	r.Foreign = s.Foreign && snap.Level() >= feature.PoolDamage
 	limitDamageReport(&r.Status, snap.Level())
+	limitGrowthReport(&r.Status, snap.Level())
 	r.Status.Keeps = nil
 	for _, name := range s.Keeps[:min(len(s.Keeps), maxKeeps)] {
 		r.Status.Keeps = append(r.Status.Keeps, clip(name, maxNameBytes))
@@ -207,6 +210,7 @@ func differs(a, b *state.PoolStatus, p *state.PoolVolume) bool {
 	}
 	return a.Epoch != b.Epoch || a.Generation != b.Generation || a.CapacityMB != b.CapacityMB || flags(a) != flags(b) ||
 		!slices.Equal(a.Keeps, b.Keeps) || p.Sealing() && a.Snapshot != b.Snapshot || damageDiffers(a, b) ||
+		a.GrowthRefused != b.GrowthRefused ||
 		max(a.UsedMB-b.UsedMB, b.UsedMB-a.UsedMB) > p.CapacityMB*usagePercent/100
 }
 
@@ -259,8 +263,10 @@ func (t *Tracker) LossWarnings(snap *state.Snapshot, visible func(string) bool) 
 // Response returns a node's assignments.
 func (t *Tracker) Response(snap *state.Snapshot, nodeID string) *api.PoolSyncResponse {
 	t.mu.Lock()
-	if at := [3]uint64{snap.Generation(), snap.VolumesIndex(), snap.NodesIndex()}; t.cached == nil || at != t.cachedAt {
+	at := [4]uint64{snap.Generation(), snap.VolumesIndex(), snap.NodesIndex(), snap.QuotaRulesIndex()}
+	if t.cached == nil || at != t.cachedAt {
 		t.cached, t.cachedAt = Assignments(snap), at
+		t.ceilings.update(snap)
 	}
 	volumes := slices.DeleteFunc(slices.Clone(t.cached[nodeID]), func(a api.PoolAssignment) bool {
 		return !a.Created && t.awaitsAdoptionLocked(snap, a.Key) // the node would create an empty image
@@ -270,6 +276,7 @@ func (t *Tracker) Response(snap *state.Snapshot, nodeID string) *api.PoolSyncRes
 			a.PossibleSuccessor = t.possibleSuccessorLocked(snap, a)
 		}
 	}
+	t.ceilings.grant(volumes)
 	t.mu.Unlock()
 	return &api.PoolSyncResponse{RestoreGeneration: snap.Generation(), Index: snap.Index(), Digest: digest(volumes),
 		Volumes: volumes}
