@@ -42,6 +42,7 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.ACLRole](f, "acl-roles")
 	writeTable[state.ACLToken](f, "acl-tokens")
 	writeTable[state.Namespace](f, "namespaces")
+	writeTable[state.Quota](f, "quotas")
 	writeTable[state.Variable](f, "variables")
 	writeTable[state.DataKey](f, "data-keys")
 	writeTable[state.Certificate](f, "certificates")

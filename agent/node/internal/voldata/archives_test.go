@@ -1,6 +1,7 @@
 package voldata
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -139,5 +140,32 @@ func TestReplacedDirectoriesAreLimited(t *testing.T) {
 	_, err := backupsOf(t, m).restoreDirectory(t.Context(), directoryVolume(), extractFile)
 	if !errors.Is(err, api.ErrConflict) {
 		t.Errorf("got %v, want ErrConflict", err)
+	}
+}
+
+func (oneUnit) Grows(id string) bool { return id == "b" }
+
+func (u oneUnit) Replace(ctx context.Context, id string, size int64, fill func(string, int64) error,
+	finish func(func(string) error) error) error {
+	if u.Grows(id) {
+		return u.pool.ReplaceGrowing(ctx, id, size, pool.Growth{}, fill, finish)
+	}
+	return u.pool.Replace(ctx, id, func(dir string) error { return fill(dir, pool.MinCapacity) }, finish)
+}
+
+func TestRestoreOfManySmallFilesFitsIntoAVolumeThatGrows(t *testing.T) {
+	b := backupsOf(t, newManager(t))
+	needsInodes := func(dir string, limits volumes.Limits) error {
+		if limits.Bytes < 1<<30 {
+			return errDoesNotFit(1)
+		}
+		return extractFile(dir, limits)
+	}
+
+	for id, fits := range map[string]bool{"a": false, "b": true} {
+		_, err := b.restoreImage(t.Context(), &api.VolumeDataRequest{Key: id, PoolID: id, KeepAs: "old"}, 1, needsInodes)
+		if (err == nil) != fits {
+			t.Errorf("volume %s: %v", id, err)
+		}
 	}
 }
