@@ -141,11 +141,7 @@ func (s *servingScenario) database(t *testing.T) {
 	started(1, home)
 	must(t, home.Reboot())
 	started(2, home)
-	wantOutput(t, command(t, s.via, 1, "volume", "move", "ledger", "--to", next.Name), "ledger.db[0]",
-		"job stop ledger")
-	command(t, s.via, 0, "job", "stop", "ledger")
 	wantOutput(t, command(t, s.via, 0, "volume", "move", "ledger", "--to", next.Name), "is on node "+next.Name)
-	command(t, s.via, 0, "job", "start", "ledger")
 	started(3, next)
 	command(t, s.via, 0, "job", "stop", "--purge", "ledger")
 	command(t, s.via, 0, "volume", "delete", "ledger")

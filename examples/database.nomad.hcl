@@ -6,9 +6,7 @@
 #
 # To move the job and its data to another node:
 #
-#   drover job stop ledger
 #   drover volume move ledger --to <other node>
-#   drover job start ledger
 #   drover alloc logs ledger   # prints "started 2 times"
 
 job "ledger" {

@@ -105,7 +105,7 @@ func (c *secureCluster) checkNoProblems() error {
 // moveVolumeThrough creates a volume on the first node, and checks its data after moving it to each of the others.
 func (c *secureCluster) moveVolumeThrough(first *Node, others ...*Node) {
 	ctx, via := c.t.Context(), c.Nodes[0]
-	create := api.VolumeCreateRequest{Name: "data", NodeID: first.ID()}
+	create := api.VolumeCreateRequest{Name: "data", NodeID: first.ID(), Type: api.VolumeTypeCreated}
 	if _, err := via.API.CreateVolume(ctx, create, api.WriteOptions{}); err != nil {
 		c.t.Fatal(err)
 	}

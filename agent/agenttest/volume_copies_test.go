@@ -17,7 +17,7 @@ func TestOutdatedDirectoryIsNotUsedAfterARestore(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
 		server, from, to := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 		ctx, w := t.Context(), api.WriteOptions{}
-		v := newArchiveVolume(c, server, api.VolumeCreateRequest{NodeID: from.ID()})
+		v := newArchiveVolume(c, server, directoryOn(from))
 		old := c.waitVolume(server, "pg")
 		c.wantJobOnVolumeNode(server, old)
 		backup := c.backup(server)

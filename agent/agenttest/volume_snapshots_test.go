@@ -34,6 +34,11 @@ func newArchiveVolume(c *Cluster, via *Node, req api.VolumeCreateRequest) archiv
 	return archiveVolume{c, via}
 }
 
+// directoryOn requests a plain directory, such as a node without a storage pool has.
+func directoryOn(n *Node) api.VolumeCreateRequest {
+	return api.VolumeCreateRequest{NodeID: n.ID(), Type: api.VolumeTypeCreated}
+}
+
 func archiveWith(text string) []byte {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
@@ -216,7 +221,7 @@ func TestRestoreWritesThatAFailoverLost(t *testing.T) {
 
 func TestConvertKeepsTheDirectoryUntilVerified(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
-		v := newArchiveVolume(c, c.Nodes[0], api.VolumeCreateRequest{NodeID: c.Nodes[1].ID()})
+		v := newArchiveVolume(c, c.Nodes[0], directoryOn(c.Nodes[1]))
 		v.must(v.load(archiveWith("precious")))
 		if _, err := v.load(archiveWith("other")); !errors.Is(err, api.ErrConflict) {
 			t.Errorf("importing into a directory that has data: %v", err)

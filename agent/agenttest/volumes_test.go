@@ -35,7 +35,7 @@ func (c *Cluster) waitVolume(via *Node, name string) (v *api.VolumeView) {
 func TestVolumeMoveIsAtomic(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		via, homes := c.Nodes[3], c.Nodes[3:]
-		create := api.VolumeCreateRequest{Name: "pg", NodeID: homes[0].ID()}
+		create := api.VolumeCreateRequest{Name: "pg", NodeID: homes[0].ID(), Type: api.VolumeTypeCreated}
 		c.Eventually(time.Minute, func() error { // retry until the feature level is raised
 			_, err := via.API.CreateVolume(t.Context(), create, api.WriteOptions{RequestID: "once"})
 			return err
@@ -108,7 +108,7 @@ func (c *Cluster) wantJobOnVolumeNode(via *Node, v *api.VolumeView) {
 func TestMissingDirectoryIsReported(t *testing.T) {
 	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
 		n, ctx := c.Nodes[0], t.Context()
-		v := newArchiveVolume(c, n, api.VolumeCreateRequest{NodeID: n.ID()})
+		v := newArchiveVolume(c, n, directoryOn(n))
 		created := c.waitVolume(n, "pg")
 		c.wantJobOnVolumeNode(n, created)
 		want := func(status string) {

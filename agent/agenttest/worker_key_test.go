@@ -114,7 +114,7 @@ type nodeData struct {
 // createNodeData creates a volume and an allocation with a migratable disk on a node, and writes a file to each.
 func (c *workerCluster) createNodeData(n *Node) (b nodeData) {
 	name := "of-" + n.Name
-	create := api.VolumeCreateRequest{Name: name, NodeID: n.ID()}
+	create := api.VolumeCreateRequest{Name: name, NodeID: n.ID(), Type: api.VolumeTypeCreated}
 	if _, err := c.root.CreateVolume(c.t.Context(), create, api.WriteOptions{}); err != nil {
 		c.t.Fatal(err)
 	}

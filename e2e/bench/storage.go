@@ -114,7 +114,7 @@ func (s *storageBench) measureThroughput(ctx context.Context) error {
 	if _, fileSystem := gauge.DiskOf(s.dir); fileSystem != "ext4" {
 		logf("the directory volume is on %s; to compare with ext4, pass a directory on it as --dir", fileSystem)
 	}
-	plain, err := s.start(ctx, s.bed.Nodes[0], "directory")
+	plain, err := s.start(ctx, s.bed.Nodes[0], "directory", "--type", "created")
 	if err != nil {
 		return err
 	}

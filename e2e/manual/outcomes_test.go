@@ -66,7 +66,7 @@ var outcomes = []outcome{
 	{command: "drover image import app.tar --name", then: "drover image list", shows: "team/app:1"},
 	{command: "drover image info", prints: "sha256:"},
 	{command: "drover image remove", then: "! drover image info team/app:1"},
-	{command: "drover volume create pg ", then: "drover volume list", shows: `^pg .*\bn1\b`},
+	{command: "drover volume create uploads ", then: "drover volume list", shows: `^uploads .*\bn1\b.*pool`},
 	{command: "drover volume move uploads ", then: "drover volume list", shows: `^uploads .*\b<node>\b`},
 	{command: "drover volume move billing ", then: "drover volume list", shows: `^billing .*\b<node>\b.* 1/1`},
 	{command: "drover volume update orders ", then: "drover volume list", shows: `^orders .*pool +200`},

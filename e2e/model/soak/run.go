@@ -246,8 +246,9 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 				putMiddlewares(ctx, c, 1, api.WriteOptions{}), m.forwardLogs(ctx, c)); err != nil {
 				return err
 			}
-			return errOf(c.CreateVolume(ctx, api.VolumeCreateRequest{Name: volumeName, NodeID: m.volumeNodes[0].id},
-				api.WriteOptions{RequestID: "create-volume"}))
+			directory := api.VolumeCreateRequest{Name: volumeName, NodeID: m.volumeNodes[0].id,
+				Type: api.VolumeTypeCreated}
+			return errOf(c.CreateVolume(ctx, directory, api.WriteOptions{RequestID: "create-volume"}))
 		})
 	})
 }

@@ -222,6 +222,8 @@ func (t *trial) prepare(ctx context.Context) error {
 			req := api.VolumeCreateRequest{Name: name, NodeID: n.ID}
 			if jobgen.InPool(name) {
 				req.CapacityMinMB, req.Policy = 16, &state.VolumePolicy{Replicas: min(1, len(t.nodes)-1)}
+			} else {
+				req.Type = api.VolumeTypeCreated
 			}
 			return errOf(c.CreateVolume(ctx, req, w))
 		}))

@@ -22,7 +22,7 @@ import (
 // NewCommand returns the `volume` command.
 func NewCommand(a *cli.App) *cobra.Command {
 	return cli.SuggestFor(cli.NewGroupCommand("volume", "Manage volumes, their snapshots and replicas",
-		"  drover volume create data --capacity 10GiB --replicas 1\n  drover volume snapshot data\n  drover volume "+
+		"  drover volume create data --replicas 1\n  drover volume snapshot data\n  drover volume "+
 			"move data --to m2",
 		newVolumeCreate(a),
 		newVolumeList(a),
