@@ -69,7 +69,7 @@ func (a *Agent) RemovalAdvice() string {
 	if !a.Secured() {
 		rejoin = "start the agent with an empty data directory"
 	}
-	return "To remove Drover and its data from this machine, run `drover uninstall`. To join again, " + rejoin + "."
+	return "To remove Drover from this machine, run `drover uninstall`. To join again, " + rejoin + "."
 }
 
 // queryRemoved asks the leader which of the given nodes were removed. A server cannot rely on its local state, which

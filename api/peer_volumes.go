@@ -82,6 +82,7 @@ const (
 	VolumeDeleteSnapshot  = "delete"
 	VolumeRestoreSnapshot = "restore"
 	VolumeCheckRestore    = "check-restore" // changes nothing; from level 7 on
+	VolumeCheckEmpty      = "check-empty"   // fails if the volume has files; from level 8 on
 	VolumeUpdateSnapshot  = "update"        // takes the snapshots of a unit for a deployment
 )
 

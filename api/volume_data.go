@@ -53,6 +53,11 @@ type VolumeReplaced struct {
 	Warning string `json:",omitempty"`
 }
 
+// ImportPlan describes what an import would do to a volume.
+type ImportPlan struct {
+	ReplacesFiles bool // false for an empty volume, and for a directory, whose files an import never replaces
+}
+
 // VolumeExportRequest selects what to export.
 type VolumeExportRequest struct {
 	Snapshot string // of a pool volume; empty for the current state
@@ -106,6 +111,12 @@ func volumeDataRoutes() []Route {
 			Doc: "read a volume or a snapshot as a tar archive; also requires read-fs",
 		},
 		{
+			Name: "volume.import.plan", Method: get, Path: "/v1/volume/{id}/import-plan",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Timeout: snapshotTimeout,
+			Response: reflect.TypeFor[ImportPlan](),
+			Doc:      "report whether an import would replace files; also requires alloc-exec",
+		},
+		{
 			Name: "volume.import", Method: put, Path: "/v1/volume/{id}/import",
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Stream: true,
 			Concurrency: maxVolumeStreams,
@@ -157,4 +168,9 @@ func (c *Client) ImportVolume(ctx context.Context, name string, archive io.Reade
 	w WriteOptions) (*VolumeReplaced, error) {
 	return callInto[VolumeReplaced](ctx, c, apiCall{route: "volume.import", id: name, namespace: w.Namespace,
 		stream: io.NopCloser(archive), length: -1})
+}
+
+// PlanImport reports what ImportVolume would do, without changing anything.
+func (c *Client) PlanImport(ctx context.Context, name string, q QueryOptions) (*ImportPlan, QueryMeta, error) {
+	return readInto[*ImportPlan](ctx, c, "volume.import.plan", name, q, nil)
 }

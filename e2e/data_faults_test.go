@@ -176,7 +176,7 @@ func (n notesApp) revertAfterFailover(t *testing.T, replicated bool) {
 		_, err := n.WaitReady(t.Context(), dataPatience)
 		must(t, err)
 	}()
-	n.run(t, "node", "lost", lost.Name)
+	n.run(t, "node", "lost", "--yes", lost.Name)
 	n.await(t, "fail over", func(ctx context.Context) error {
 		if n.primary(t, n.volume) != lost { // the cluster was faster
 			return nil
@@ -230,7 +230,7 @@ func (n notesApp) failOverProject(t *testing.T) {
 
 	lost := n.primary(t, n.volume)
 	must(t, lost.Crash())
-	n.run(t, "node", "lost", lost.Name)
+	n.run(t, "node", "lost", "--yes", lost.Name)
 	wantNotes(t, "the replica", n.read(t, "body"), "first")
 	n.await(t, "all services run", func(ctx context.Context) error {
 		running, err := runningAllocs(ctx, n.via, n.job)

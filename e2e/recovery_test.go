@@ -244,7 +244,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	second := filepath.Join(dir, "2.snap")
 	third := filepath.Join(dir, "3.snap")
 	command(t, old[0], 0, "operator", "snapshot", "save", first)
-	command(t, old[0], 0, "operator", "snapshot", "restore", first)
+	command(t, old[0], 0, "operator", "snapshot", "restore", "--yes", first)
 	waitResponding(t, old[0], "web", 3)
 	command(t, old[1], 0, "operator", "snapshot", "save", second)
 	sameFile(t, first, second)
@@ -255,7 +255,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	if _, err := bed.WaitNodesReady(t.Context(), time.Minute, restored); err != nil {
 		t.Fatal(err)
 	}
-	wantOutput(t, command(t, restored[1], 0, "operator", "snapshot", "restore", first), "restored", "own nodes")
+	wantOutput(t, command(t, restored[1], 0, "operator", "snapshot", "restore", "--yes", first), "restored", "own nodes")
 	waitResponding(t, restored[0], "web", 3)
 	waitResponding(t, restored[1], "side", 1)
 	if got := len(testbed.Tasks(restored...)); got != 4 {

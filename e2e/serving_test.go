@@ -144,5 +144,5 @@ func (s *servingScenario) database(t *testing.T) {
 	wantOutput(t, command(t, s.via, 0, "volume", "move", "ledger", "--to", next.Name), "is on node "+next.Name)
 	started(3, next)
 	command(t, s.via, 0, "job", "stop", "--purge", "ledger")
-	command(t, s.via, 0, "volume", "delete", "ledger")
+	command(t, s.via, 0, "volume", "delete", "--yes", "ledger")
 }

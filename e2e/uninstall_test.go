@@ -81,7 +81,7 @@ func useMachine(t *testing.T, containerd string) *usedMachine {
 
 func (m *usedMachine) uninstall(t *testing.T, args ...string) (string, error) {
 	return m.Run(t.Context(), append([]string{"env", "-i", "HOME=" + t.TempDir(), env.drover, "uninstall",
-		"--data-dir", m.data}, args...)...)
+		"--delete-data", "--data-dir", m.data}, args...)...)
 }
 
 // wantClean checks that the machine is as it was before.

@@ -163,7 +163,7 @@ func Garbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64)
 	return garbage.Collect(snap, now, false)
 }
 
-// GarbageNow is like Garbage, but ignores retention periods, and also removes stopped jobs and failed batch jobs.
+// GarbageNow is like Garbage, but ignores retention periods, and also removes failed batch jobs.
 func GarbageNow(snap *state.Snapshot, now int64) []state.Command {
 	return garbage.CollectNow(snap, now)
 }

@@ -104,6 +104,16 @@ func TestPeriodicJobFailsUntilARunSucceeds(t *testing.T) {
 	w.reports()
 }
 
+func TestForcedCollectionKeepsStoppedServices(t *testing.T) {
+	w := keptWorld{healthWorld{newWorld(t, Options{}), t}}
+	w.node("a")
+	w.register(job("web"))
+	w.reportJob("web", state.ClientRunning)
+	w.stopJob("web", false)
+	w.reportJob("web", state.ClientComplete)
+	w.keeps(true, "web")
+}
+
 func TestForcedCollectionRevealsNoEarlierFailure(t *testing.T) {
 	w := newKeptWorld(t, nightly)
 	stuck, complete := w.nextNight(), w.nextNight()
@@ -194,7 +204,7 @@ func TestStoppedPeriodicJobKeepsItsOutcome(t *testing.T) {
 	w.keeps(false, "web")
 
 	w.stopJob("web", false)
-	w.keeps(true)
+	w.keeps(true, "web")
 }
 
 func TestParameterizedJobKeepsOnlyAFailure(t *testing.T) {

@@ -40,6 +40,7 @@ func volumeDataHandlers() handlers {
 		"volume.restore":         withBody(restoreVolume),
 		"volume.export":          exportVolume,
 		"volume.import":          respond(importVolume),
+		"volume.import.plan":     respond(planImport),
 
 		"node-protocol.volume.snapshots": withPeerBody(nodeVolumeSnapshots),
 		"node-protocol.volume.export":    nodeExportVolume,
@@ -417,13 +418,7 @@ func (c *call) writeTar(send func(io.Writer) error) error {
 
 func importVolume(c *call) (*api.VolumeReplaced, error) {
 	snap := c.s.b.State.Snapshot()
-	e, err := c.writableVolume(snap)
-	if err == nil {
-		err = cmp.Or(c.checkVolumeWrite(snap, e.owner.SharedWith...), c.checkDataAccess(e, true))
-	}
-	if err == nil && e.row == nil {
-		err = errNamedVolume(c.id(), "imported into")
-	}
+	e, err := c.importTarget(snap)
 	if err != nil {
 		return nil, err
 	}

@@ -88,6 +88,7 @@ func (fixtureSets) VolumeData() map[string]fixture {
 		"volume.snapshot.delete": pooled("snapshot=monday", nil),
 		"volume.restore":         pooled("", api.VolumeSnapshotRequest{Name: "monday"}),
 		"volume.export":          pooled("", nil),
+		"volume.import.plan":     pooled("", nil),
 		"volume.import":          pooled("", []byte("an archive")),
 		"volume.convert": {unknown: api.CodeNotFound, body: func(*matrix) any {
 			return api.VolumeUpdateRequest{CapacityMB: 64}

@@ -212,7 +212,7 @@ func TestRotationKeepsContexts(t *testing.T) {
 		}
 		r.admin.expect("node status", 0, "has rotated the CA in DROVER_CACERT")
 
-		operator.expect("operator ca rotate --distrust", 0, "contexts on other machines")
+		operator.expect("operator ca rotate --distrust --yes", 0, "contexts on other machines")
 		operator.must("node status")
 		r.admin.expect("node status", 1, "--distrust", "operator ca cert")
 		idle.expect("node status", 1, "drover context set prod --ca-cert")

@@ -78,9 +78,9 @@ func TestUninstallMakesNewMachine(t *testing.T) {
 	t.Parallel()
 	m := newEnrolledMachine(t)
 	for _, keep := range []bool{true, false} {
-		got := m.runWithoutEnv("uninstall", "--yes", "--data-dir", m.data, fmt.Sprint("--keep-data=", keep))
+		got := m.runWithoutEnv("uninstall", "--yes", "--data-dir", m.data, fmt.Sprint("--delete-data=", !keep))
 		if got.code != 0 || m.machine.Exists(enrollment.SystemDir) != keep {
-			t.Errorf("with --keep-data=%v: exit code %d\n%s", keep, got.code, got.all())
+			t.Errorf("with --delete-data=%v: exit code %d\n%s", !keep, got.code, got.all())
 		}
 	}
 }

@@ -52,7 +52,7 @@ func TestJobStopOnUnreachableNode(t *testing.T) {
 		if out := stop("db"); !strings.Contains(out, "drover node lost n2") {
 			t.Errorf("the output does not explain how to release the volume:\n%s", out)
 		}
-		h.must("node", "lost", "n2")
+		h.must("node", "lost", "--yes", "n2")
 		stop("db")
 		h.wantOutput("job wait --for stopped db", 0, "1 allocation on unreachable nodes may still be running")
 		h.must("node", "remove", "--yes", "n2")

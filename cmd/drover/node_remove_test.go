@@ -53,7 +53,7 @@ func TestRemoveNodeThroughOwnAgent(t *testing.T) {
 			t.Errorf("the plan lacks %q:\n%s", want, plan)
 		}
 	}
-	y := h.run("node", "remove", "--address", "unix://"+filepath.Join(dir, "api.sock"), "n2")
+	y := h.run("node", "remove", "--yes", "--address", "unix://"+filepath.Join(dir, "api.sock"), "n2")
 	if y.code != 0 || !strings.HasPrefix(y.out, "Removed node n2 (") {
 		t.Fatalf("exit %d\n%s", y.code, y.all())
 	}

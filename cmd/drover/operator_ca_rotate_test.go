@@ -30,7 +30,7 @@ func TestRotationNamesSkippedNodes(t *testing.T) {
 		if out := operator.must("operator ca rotate"); !strings.Contains(out, skipped+"Each receives the new keys") {
 			t.Error(out)
 		}
-		x := operator.expect("operator ca rotate --distrust", 0, "will have to join again: n4.")
+		x := operator.expect("operator ca rotate --distrust --yes", 0, "will have to join again: n4.")
 		if !strings.Contains(x.out, skipped+"Each must join again") {
 			t.Error(x.out)
 		}

@@ -32,7 +32,7 @@ func TestScheduledSnapshotIsListedAndRestored(t *testing.T) {
 			!strings.HasSuffix(lines[1], path) || len(lines) != 3 {
 			t.Errorf("%q", lines)
 		}
-		if out := h.must("operator", "snapshot", "restore", path); !strings.Contains(out, " from "+path) {
+		if out := h.must("operator", "snapshot", "restore", "--yes", path); !strings.Contains(out, " from "+path) {
 			t.Error(out)
 		}
 	})

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"archive/tar"
+	"bytes"
+	"errors"
 	"io"
 	"os"
 	"strings"
@@ -38,8 +41,7 @@ func (h *storyCluster) runWithStdin(in io.Reader, args ...string) cmdResult {
 	return cmdResult{code, out.String(), errOut.String()}
 }
 
-// TestConfirmationPrompts checks that irreversible commands prompt for confirmation on a terminal. The stories cover
-// non-interactive use.
+// TestConfirmationPrompts checks that irreversible commands prompt for confirmation on a terminal.
 func TestConfirmationPrompts(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
@@ -57,6 +59,40 @@ func TestConfirmationPrompts(t *testing.T) {
 			if declined := c.answer == "n"; !strings.Contains(x.err, c.question) || declined != (x.code == 1) ||
 				declined && (!strings.Contains(x.err, "canceled") || x.out != "") {
 				t.Errorf("%s, answered %s: exit %d\n%s", c.line, c.answer, x.code, x.all())
+			}
+		}
+	})
+}
+
+// TestNoTerminalIsNoConsent checks that destructive commands need --yes if nobody can answer.
+func TestNoTerminalIsNoConsent(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.must("job", "run", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
+		h.must("volume", "create", "pg", "--capacity", "64MiB")
+		h.must("volume", "snapshot", "pg", "monday")
+		backup := h.tmp + "/backup.snap"
+		h.must("operator", "snapshot", "save", backup)
+
+		var archive bytes.Buffer
+		w := tar.NewWriter(&archive)
+		if err := errors.Join(w.WriteHeader(&tar.Header{Name: "orders", Mode: 0o644}), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []int{0, 1} { // only the second import replaces files
+			if x := h.runWithStdin(bytes.NewReader(archive.Bytes()), "volume", "import", "pg"); x.code != want {
+				t.Errorf("import from a pipe: exit %d, want %d\n%s", x.code, want, x.all())
+			}
+		}
+
+		for _, line := range []string{
+			"volume delete pg", "volume restore pg monday", "volume snapshot delete pg monday",
+			"volume import pg " + h.file("pg.tar", archive.String()),
+			"node lost n1", "node drain --force n1", "operator snapshot restore " + backup,
+		} {
+			x := h.runWithStdin(strings.NewReader(""), strings.Fields(line)...)
+			if x.code != 1 || !strings.Contains(x.err, "use --yes") {
+				t.Errorf("%s: exit %d\n%s", line, x.code, x.all())
 			}
 		}
 	})

@@ -99,7 +99,7 @@ func TestService(t *testing.T) {
 		t.Errorf("declined: exit code %d, removed %q", code, removed)
 	}
 	running = false
-	if out, code := run("", "uninstall", "--yes", "--keep-data"); code != 0 || len(removed) != 1 {
+	if out, code := run("", "uninstall", "--yes", "--data-dir", data); code != 0 || len(removed) != 1 {
 		t.Errorf("exit code %d, removed %q\n%s", code, removed, out)
 	}
 	if calls[3] != "disable --now drover.service" || exists(host.UnitPath) || exists(host.ExePath) ||
@@ -108,14 +108,14 @@ func TestService(t *testing.T) {
 		t.Errorf("the service was not fully removed; systemctl calls %q", calls)
 	}
 	if _, err := os.Stat(data); err != nil {
-		t.Error("with --keep-data:", err)
+		t.Error("without --delete-data:", err)
 	}
 	traces = noTraces
 	const key = "/dev/shm/drover-0.key"
 	if err := m.WriteFile(key, strings.NewReader("key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, code := run("", "uninstall", "--yes", "--data-dir", data); code != 0 || exists(key) {
+	if out, code := run("", "uninstall", "--yes", "--delete-data", "--data-dir", data); code != 0 || exists(key) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
 	if _, err := os.Stat(data); !errors.Is(err, os.ErrNotExist) {
@@ -157,7 +157,7 @@ func TestUninstallFiles(t *testing.T) {
 			a := cli.NewApp(strings.NewReader(""), &out, &out)
 			a.Machine, a.Inspector = m, daemon.Inspector{Facts: preflight.Gather, Traces: traces}
 			a.Getenv = func(name string) string { return map[string]string{"HOME": "/root"}[name] }
-			code := execute(t.Context(), a, []string{"uninstall", "--yes", "--data-dir", m.Path("/data")})
+			code := execute(t.Context(), a, []string{"uninstall", "--yes", "--delete-data", "--data-dir", m.Path("/data")})
 			if code != c.code || !strings.Contains(out.String(), c.want) {
 				t.Errorf("exit code %d\n%s", code, out.String())
 			}

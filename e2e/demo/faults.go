@@ -98,7 +98,7 @@ func (d *demo) killNode(ctx context.Context) error {
 		return err
 	}
 	if !d.namespaced {
-		if err := d.runCommand(ctx, watcher, "node", "lost", victim.Name); err != nil {
+		if err := d.runCommand(ctx, watcher, "node", "lost", "--yes", victim.Name); err != nil {
 			return err
 		}
 	}

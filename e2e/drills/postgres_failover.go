@@ -137,8 +137,8 @@ func (p *postgresDrill) verifyLostSnapshot(ctx context.Context, f failover) erro
 		return err
 	}
 	return p.commands(ctx,
-		[]string{"volume", "delete", db.Name},
-		[]string{"volume", "snapshot", "delete", p.db.Name, f.snapshot})
+		[]string{"volume", "delete", "--yes", db.Name},
+		[]string{"volume", "snapshot", "delete", "--yes", p.db.Name, f.snapshot})
 }
 
 // commands runs commands until one fails.

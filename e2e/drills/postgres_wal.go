@@ -162,7 +162,7 @@ func (w *walDrill) deleteKeptSnapshots(ctx context.Context) error {
 			for _, s := range list.Snapshots {
 				if s.Name != releasedSnapshot {
 					failed = errors.Join(failed,
-						w.drover(ctx, "volume", "snapshot", "delete", volume, s.Name, "--node", s.NodeNames[0]))
+						w.drover(ctx, "volume", "snapshot", "delete", "-y", volume, s.Name, "--node", s.NodeNames[0]))
 				}
 			}
 		}
@@ -274,7 +274,7 @@ func (w *walDrill) snapshotAndRestore(ctx context.Context, _, _ *testbed.Node) e
 	if err := w.drover(ctx, "volume", "snapshot", "create", w.db.Name, "busy"); err != nil {
 		return err
 	}
-	return w.whileStopped(ctx, "busy", "volume", "restore")
+	return w.whileStopped(ctx, "busy", "volume", "restore", "--yes")
 }
 
 // whileStopped stops the database, runs a command with each volume and the name of a snapshot, and starts it again.

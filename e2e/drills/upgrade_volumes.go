@@ -83,7 +83,7 @@ func (u *volumeUpgradeDrill) finish(ctx context.Context, _ *rig) error {
 	if _, err := u.survive(ctx, walFault{"the primary's disk dies", u.deadDisk}); err != nil {
 		return err
 	}
-	if err := u.whileStopped(ctx, releasedSnapshot, "volume", "restore"); err != nil {
+	if err := u.whileStopped(ctx, releasedSnapshot, "volume", "restore", "--yes"); err != nil {
 		return err
 	}
 

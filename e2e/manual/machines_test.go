@@ -37,6 +37,7 @@ func install(l *lab, s section) {
 
 	l.values["<node>"] = worker.Name
 	worker.follow(section(s.blockOf(l.t, "drover uninstall")).runnable()...)
+	worker.sh("test -d /var/lib/drover && " + env.bin + "/drover uninstall --delete-data --yes")
 	for _, path := range []string{"/var/lib/drover", "/etc/drover.d", "/usr/local/bin/drover", unitFile} {
 		if _, err := os.Stat(worker.Path(path)); !os.IsNotExist(err) {
 			l.t.Errorf("%s is left (%v)", path, err)
@@ -114,7 +115,7 @@ func manageNodes(l *lab, s section) {
 func failoverVolume(l *lab, s section) {
 	m := l.form(inForeground, 4)
 	m[0].sh("drover volume create billing --node n4 --capacity 100MiB --replicas 1 --replication-interval 1s")
-	m[0].sh("tar -c pg.nomad.hcl | drover volume import billing && drover volume snapshot billing imported")
+	m[0].sh("tar -c pg.nomad.hcl | drover volume import -y billing && drover volume snapshot billing imported")
 	m[0].shows("drover volume snapshot list billing", `^imported .* n4, n\d$`)
 	l.check(m[3].Crash())
 	m[0].shows("drover node status n4 -t '{{.Status}}'", "down")

@@ -48,7 +48,7 @@ func killTransfers(l *lab, _ section) {
 		f.interrupt("drover backup create", "backup", victim)
 		f.admin.sh("drover backup create")
 
-		f.admin.sh("tar -c pg.nomad.hcl | drover volume import ledger")
+		f.admin.sh("tar -c pg.nomad.hcl | drover volume import -y ledger")
 		f.interrupt("drover backup restore --volume ledger", "restore", victim)
 		hasReport(f.admin, "ledger")
 		l.healthy(f.members...)
@@ -93,7 +93,7 @@ func killPruning(l *lab, _ section) {
 
 	// The next backup needs a part of each pack, so pruning must download and rewrite them.
 	f.admin.sh(`split -b 10M report.txt part- && head -qc 7M part-* >report.txt &&
-		tar -c report.txt | drover volume import ledger`)
+		tar -c report.txt | drover volume import -y ledger`)
 
 	f.kill(nil, f.awaitRestic(leader, "prune", repacking))
 	f.admin.shows("! drover health", "expired backups")

@@ -46,7 +46,7 @@ func (b bucket) bootAll(names ...string) (all []*machine) {
 
 // fillLedger replaces the contents of the volume ledger with report.txt, which has new random data.
 func fillLedger(m *machine, megabytes int) {
-	m.sh(fmt.Sprintf("head -c %dM /dev/urandom >report.txt && tar -c report.txt | drover volume import ledger",
+	m.sh(fmt.Sprintf("head -c %dM /dev/urandom >report.txt && tar -c report.txt | drover volume import -y ledger",
 		megabytes))
 }
 
@@ -82,7 +82,7 @@ func backUpVolume(l *lab, _ section) {
 	for _, c := range readSection(l.t, backupVolume) {
 		admin.follow(c)
 		if strings.HasPrefix(c.code(), "drover job stop") {
-			admin.sh("tar -c pg.nomad.hcl | drover volume import ledger")
+			admin.sh("tar -c pg.nomad.hcl | drover volume import -y ledger")
 		}
 	}
 	hasReport(admin, "ledger")

@@ -101,7 +101,7 @@ func ownApplication(l *lab, _ section) {
 	m.shows("drover volume snapshot list notes_db", "before-restore-")
 
 	remove := readSection(l.t, appRemove)[0]
-	m.sh(remove.text + " --yes") // it asks only on a terminal
+	m.sh(remove.text + " --yes")
 	l.executed[remove] = true
 	m.shows("(drover job list -o name; drover volume list -o name; drover var list -o name) | wc -l", "^0$")
 	deployDirectory(m)

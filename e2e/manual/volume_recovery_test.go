@@ -11,7 +11,7 @@ func recoverVolume(l *lab, _ section) {
 	const hasData = "drover volume export pg | tar -xO pg.nomad.hcl | cmp - pg.nomad.hcl"
 	l.values["<volume>"], l.values["<directory>"] = "pg", "/var/lib/drover"
 	m := l.form(asService, 4)
-	m[0].sh("drover volume create pg --node n4 --capacity 100MiB && tar -c pg.nomad.hcl | drover volume import pg")
+	m[0].sh("drover volume create pg --node n4 --capacity 100MiB && tar -c pg.nomad.hcl | drover volume import -y pg")
 	m[0].sh("drover job run pg.nomad.hcl")
 
 	m[3].sh("systemctl stop drover")

@@ -142,7 +142,7 @@ func (c *gitCluster) newStack(t *testing.T, name string, files ...string) *gitSt
 	s := &gitStack{repository: c.gitea.newRepository(t, name), c: c, namespace: api.DefaultNamespace}
 	s.push(t, files...)
 	t.Cleanup(func() {
-		c.try(context.Background(), "", s.line("unfollow"))
+		c.try(context.Background(), "", s.line("unfollow --yes"))
 		c.try(context.Background(), "", s.line("delete --yes"))
 	})
 	return s

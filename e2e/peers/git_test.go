@@ -214,7 +214,7 @@ func (c *gitCluster) testPrune(t *testing.T) {
 		s.git(t, "rm", "-r", "app")
 		s.push(t)
 		s.sync(t, 1, "does not exist")
-		c.drover(t, 0, s.line("unfollow"))
+		c.drover(t, 0, s.line("unfollow --yes"))
 	}, "web", "db")
 }
 

@@ -135,7 +135,7 @@ func (m *maker) fill() error {
 		"job wait --for running box",
 		// A restored backup is a snapshot in the data directory.
 		"operator snapshot save " + filepath.Join(m.dir, "early.snap"),
-		"operator snapshot restore " + filepath.Join(m.dir, "early.snap"),
+		"operator snapshot restore --yes " + filepath.Join(m.dir, "early.snap"),
 		"job run -var version=2 JOBS/web.hcl",
 		"job run -var version=3 JOBS/web.hcl",
 		"job scale web front 2",

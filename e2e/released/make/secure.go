@@ -29,7 +29,7 @@ func (m *maker) fillSecure() error {
 		"job wait --for healthy proxy",
 		// A restored backup is a snapshot in the data directory.
 		"operator snapshot save " + filepath.Join(m.dir, "early.snap"),
-		"operator snapshot restore " + filepath.Join(m.dir, "early.snap"),
+		"operator snapshot restore --yes " + filepath.Join(m.dir, "early.snap"),
 		"var put mail/smtp password=old-password",
 		"operator keyring rotate",
 		"var put --force mail/smtp password=new-password",

@@ -152,7 +152,7 @@ reboot_server() {
 }
 
 uninstall() {
-  on "$1" drover uninstall --yes "${@:2}"
+  on "$1" drover uninstall --delete-data --yes "${@:2}"
   on "$1" dpkg --purge drover
   inventory "$1" | diff "$work/$1.clean" -
 }

@@ -239,7 +239,7 @@ host_mount_disk() {
 host_uninstall() {
   local rules
   rules=$(on m1 'iptables -S | grep -v drover:')
-  on m1 drover uninstall --yes --force
+  on m1 drover uninstall --delete-data --yes --force
   on m1 dpkg --purge drover 2>&1 | tee "$work/purge.log"
   if grep 'keep running' "$work/purge.log"; then fail "the package warns of tasks that are gone"; fi
   host_has=nginx

@@ -11,7 +11,7 @@ section_pool() {
   step "systemctl stop ends the singleton within its lease" pool_stop
   step "a power cut during writes and snapshots loses nothing that was acknowledged" pool_power_cut
   step "a reboot unmounts the pool, and waits for no process" pool_reboot
-  step "removing the package and uninstall --keep-data keep the data" pool_remove
+  step "removing the package and uninstall keep the data" pool_remove
   step "uninstall leaves nothing" pool_uninstall
 }
 
@@ -170,7 +170,7 @@ pool_remove() {
   on m1 "cat $data/ledger" | consecutive "$length"
   install_package current.deb m1
   if on m1 drover uninstall --force; then fail "uninstall did not ask for confirmation"; fi
-  on m1 drover uninstall --yes --force --keep-data
+  on m1 drover uninstall --yes --force
   want 'the pool and the volume' "$(pool_devices)" '0 mounts, 0 devices'
   on m1 drover up --service >/dev/null
   eventually on m1 drover image import probe.tar
@@ -178,7 +178,7 @@ pool_remove() {
 }
 
 pool_uninstall() {
-  on m1 drover uninstall --yes --force
+  on m1 drover uninstall --delete-data --yes --force
   on m1 dpkg --purge drover
   inventory m1 | diff "$work/m1.clean" -
 }

@@ -115,9 +115,9 @@ shares_reboot() {
 }
 
 shares_delete() {
-  on m1 'drover job stop --purge docs && drover volume delete docs'
+  on m1 'drover job stop --purge docs && drover volume delete --yes docs'
   want 'number of mounts' "$(share_mounts)" 2
-  on m1 drover uninstall --yes --force # media and late are still mounted
+  on m1 drover uninstall --delete-data --yes --force # media and late are still mounted
   want 'number of mounts' "$(share_mounts)" 0
   on m1 test ! -e /var/lib/drover
   want 'the files on the servers' "$(on m1 cat /srv/media/film /srv/docs/letter)" over-nfsover-smb

@@ -19,7 +19,7 @@ const (
 	Batch      = 2000           // rows per command; an ID takes about 40 bytes
 )
 
-// Collect implements sched.Garbage. If forced is set, it also removes stopped jobs and failed batch jobs.
+// Collect implements sched.Garbage. If forced is set, it also removes failed batch jobs.
 func Collect(snap *state.Snapshot, now int64, forced bool) (cmds []state.Command, wake int64) {
 	c := &collector{snap: snap, now: now, forced: forced, inherited: snap.InheritedAllocs()}
 	used := map[state.JobKey]bool{}
@@ -141,7 +141,7 @@ func (c *collector) collectJob(j *state.Job) {
 		return
 	}
 	hasData := len(data) > 0 && c.locatesServiceData(j)
-	keeps := j.Stays() || j.KeptByStack() || hasData || (!c.forced && awaitsStart(j))
+	keeps := j.Stays() || j.KeptByStack() || hasData || awaitsStart(j)
 	finished := !alive && !keeps && c.snap.JobStatus(j) == state.JobStatusDead
 	if finished && c.pastRetention(latest, j.Kept()) && !c.isOutcome(j) && !c.snap.IsOnlyRecordOfSlot(j) {
 		c.expired = append(c.expired, order.KeyOf(j))

@@ -24,7 +24,7 @@ func awaitsStart(j *state.Job) bool {
 
 // withoutAwaited omits the jobs that a stopped job depends on. Snapshot.Dispensable does not if they are stopped too.
 func (c *collector) withoutAwaited(jobs []state.JobKey) []state.JobKey {
-	if c.forced || len(jobs) == 0 {
+	if len(jobs) == 0 {
 		return jobs
 	}
 

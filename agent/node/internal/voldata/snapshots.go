@@ -82,6 +82,8 @@ func (m *Manager) Snapshots(ctx context.Context, req *api.VolumeDataRequest) (ou
 		snapshots[0], err = m.replace(ctx, req, func(keepAs string) error {
 			return m.Pools.Pool().Restore(ctx, req.PoolID, req.Snapshot, keepAs)
 		})
+	case api.VolumeCheckEmpty:
+		err = m.checkEmpty(ctx, req.PoolID)
 	case api.VolumeCheckRestore:
 		err = m.checkRestore(ctx, req)
 	default:

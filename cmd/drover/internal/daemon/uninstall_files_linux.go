@@ -26,7 +26,7 @@ func (u *uninstallOptions) filesToRemove(a *cli.App, inv inventory, dataDir stri
 		add(a.SocketLink, func() error { return os.RemoveAll(m.Path(a.SocketLink)) })
 	}
 	record := systemEnrollment(m, dataDir)
-	if _, err := os.Lstat(record.Path); err == nil && !u.keepData {
+	if _, err := os.Lstat(record.Path); err == nil && u.deleteData {
 		add(record.Path, record.Remove)
 	}
 	if inv.foreignService {
@@ -65,7 +65,7 @@ func (u *uninstallOptions) userFiles(a *cli.App) (files []traceView) {
 				remove: func() error { return a.RemoveCompletion(shell, a.Machine.Path(path)) }})
 		}
 	}
-	if dir := a.ConfigDir(); !u.keepData && isOwned(dir) {
+	if dir := a.ConfigDir(); u.deleteData && isOwned(dir) {
 		files = append(files, traceView{Kind: "contexts", Name: dir,
 			remove: func() error { return os.RemoveAll(a.Machine.Path(dir)) }})
 	}

@@ -99,8 +99,13 @@ func (u *uninstallOptions) find(ctx context.Context, a *cli.App, cfg config.Conf
 			inv.running++
 		}
 	}
-	if !u.keepData && hasData(cfg.DataDir) {
+	switch {
+	case !hasData(cfg.DataDir):
+	case u.deleteData:
 		inv.removable = append(inv.removable, traceView{Kind: "data directory", Name: cfg.DataDir})
+	default:
+		inv.kept = append(inv.kept, agent.Trace{Kind: "data directory", Name: cfg.DataDir,
+			Kept: "it has the volumes and the node's identity; --delete-data deletes it"})
 	}
 	inv.removable = append(inv.removable, u.filesToRemove(a, inv, cfg.DataDir)...)
 	return inv, nil
@@ -154,7 +159,7 @@ func (u *uninstallOptions) remove(ctx context.Context, a *cli.App, cfg config.Co
 		return fmt.Errorf("%w\n  The data directory and the installed files were kept: fix the problem and try again",
 			err)
 	}
-	if !u.keepData {
+	if u.deleteData {
 		if err := agent.RemoveDataDir(cfg.DataDir); err != nil {
 			return fmt.Errorf("remove the data directory: %w", err)
 		}

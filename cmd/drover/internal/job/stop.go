@@ -38,9 +38,9 @@ no new runs, but its active runs continue. "drover job delete" is an alias for
 "drover job stop --purge".
 
 "drover job start" starts a stopped job again. A service, system, periodic or
-parameterized job is kept until it is purged, or until "drover system gc" deletes
-it. Other batch jobs are deleted after their keep_for, 4 hours by default. While
-a stopped job is kept, its host names show a maintenance page.
+parameterized job is kept until it is purged. Other batch jobs are deleted after
+their keep_for, 4 hours by default. While a stopped job is kept, its host names
+show a maintenance page.
 
 An allocation on an unreachable node may still be running. The command lists such
 nodes and does not wait for them. The allocation keeps its volume claims, even
@@ -158,7 +158,7 @@ func describeRetention(job *api.JobListItem) string {
 	if state.RunsToEnd(job.Type) && !startsRuns(job) {
 		return "A stopped batch job is deleted after its keep_for (default: 4h), or by `drover system gc`."
 	}
-	return "The job is kept until it is purged, or until `drover system gc` deletes it."
+	return "The job is kept until it is purged."
 }
 
 // waitForStop waits until all allocations of the job on reachable nodes have stopped.

@@ -162,14 +162,14 @@ func newStackUnfollow(a *cli.App) *cobra.Command {
 
 The age key is deleted permanently, so files that are encrypted only for it can no
 longer be decrypted. To keep the keys, use "drover stack pause", or change the
-settings with "drover stack follow". On a terminal, the command prompts first.`,
+settings with "drover stack follow". The command prompts first.`,
 		Example: "  drover stack unfollow shop",
 	}, func(ctx context.Context, c *api.Client, name string) error {
 		src, _, err := c.StackSource(ctx, name, api.QueryOptions{})
 		if err != nil {
 			return err
 		}
-		if !yes && cli.IsTerminal(a.In) {
+		if !yes {
 			fmt.Fprintf(a.Err, "Files that are encrypted only for %s become unreadable.\n", src.Settings.AgeRecipient)
 			if err := a.Confirm(fmt.Sprintf("Unfollow stack %q and delete its keys?", name)); err != nil {
 				return fmt.Errorf("%w; nothing was deleted", err)

@@ -143,7 +143,7 @@ func (d *drainOptions) start(ctx context.Context, a *cli.App, c *api.Client, n a
 	deadlineText := "allocations that remain after " + sentence.Duration(d.deadline) + " will be stopped"
 	switch {
 	case d.force:
-		if !d.yes && cli.IsTerminal(a.In) {
+		if !d.yes {
 			if err := a.Confirm(fmt.Sprintf("Stop all allocations on node %s immediately?", n.Name)); err != nil {
 				return err
 			}

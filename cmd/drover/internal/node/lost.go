@@ -18,7 +18,7 @@ func newNodeLost(a *cli.App) *cobra.Command {
 		Short: "Mark a node as lost and reschedule its allocations",
 		Long: `Mark a node as lost. Its allocations are rescheduled on other nodes immediately, even
 though they may still be running. If the node reconnects, it stops the allocations that
-were replaced. On a terminal, the command prompts for confirmation if the node is
+were replaced. The command prompts for confirmation if the node is
 still reachable.
 
 The command also releases the volume claims of the node's allocations, which a node
@@ -31,7 +31,7 @@ a network file system can get a second writer.` + RemoveHelp,
 			if err != nil {
 				return err
 			}
-			if n.Status == state.NodeStatusReady && !yes && cli.IsTerminal(a.In) {
+			if n.Status == state.NodeStatusReady && !yes {
 				if err := a.Confirm(fmt.Sprintf("Node %s is still reachable. Mark it as lost and reschedule its "+
 					"allocations?",
 					n.Name)); err != nil {

@@ -46,7 +46,7 @@ func newNodeRemove(a *cli.App) *cobra.Command {
 		Use:   "remove <node>",
 		Short: "Remove a node from the cluster permanently",
 		Long: `Remove a server or worker, alive or dead, from the cluster permanently. Specify the node
-by name, ID or unique ID prefix. The command shows its plan and, on a terminal, prompts
+by name, ID or unique ID prefix. The command shows its plan and prompts
 for confirmation.
 
 A reachable node is drained first. The allocations of an unreachable node are replaced
@@ -129,7 +129,7 @@ func (r *remover) prepare(ctx context.Context) error {
 	if err := show(r.Err); err != nil {
 		return err
 	}
-	if !r.yes && cli.IsTerminal(r.In) {
+	if !r.yes {
 		if err := r.Confirm(fmt.Sprintf("Remove %s permanently?", r.plan.Name)); err != nil {
 			return err
 		}
@@ -220,7 +220,7 @@ func (r *remover) runOnOldServers(ctx context.Context, name string) error {
 		return errors.New("--dry-run is not supported by the cluster's servers: upgrade them first")
 	}
 	fmt.Fprintln(r.Err, "The leader runs an older version: the node is removed without a drain.")
-	if !r.yes && cli.IsTerminal(r.In) {
+	if !r.yes {
 		if err := r.Confirm(fmt.Sprintf("Remove %s permanently?", n.Name)); err != nil {
 			return err
 		}

@@ -85,7 +85,7 @@ func (r *rotation) run(ctx context.Context, req api.RotateRequest, yes bool) err
 		if down := r.withDownNodes(ctx, nil); len(down) > 0 {
 			fmt.Fprintf(a.Err, "Nodes that are down will have to join again: %s.\n", humanize.Join(nodeNames(down)))
 		}
-		if !yes && cli.IsTerminal(a.In) {
+		if !yes {
 			if err := a.Confirm("Rotate the CA?"); err != nil {
 				return err
 			}

@@ -116,7 +116,7 @@ func newSnapshotRestore(a *cli.App) *cobra.Command {
 		Short: "Restore a snapshot of the cluster state",
 		Long: `Replace the cluster state with a snapshot. Anything that is not in the snapshot is
 lost. No allocations are stopped until their nodes have reported their state. A
-corrupt file is rejected and changes nothing. On a terminal, the command prompts for
+corrupt file is rejected and changes nothing. The command prompts for
 confirmation if the cluster has jobs.
 
 The snapshot can come from another cluster. This cluster keeps its identity and runs
@@ -131,7 +131,7 @@ tokens, pass its recovery code.`,
 			if err != nil {
 				return err
 			}
-			if !yes && cli.IsTerminal(a.In) && mayHaveJobs(ctx, c) {
+			if !yes && mayHaveJobs(ctx, c) {
 				if err := a.Confirm(fmt.Sprintf(
 					"The cluster has jobs. Replace its state with %s (%s, last changed %s)?",
 					args[0], humanize.Plural(v.Jobs, "job"), humanize.Time(v.LatestTime))); err != nil {

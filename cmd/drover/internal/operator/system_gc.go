@@ -16,9 +16,10 @@ func newSystemGC(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Jobs"}
 	cmd := &cobra.Command{
 		Use:   "gc",
-		Short: "Delete stopped and finished jobs, and finished allocations",
+		Short: "Delete finished batch jobs and finished allocations",
 		Long: `Garbage-collect finished jobs, allocations and removed nodes immediately. This
-also deletes stopped jobs and failed batch jobs, which are otherwise kept.
+also deletes failed batch jobs, which are otherwise kept. A stopped service and
+its data stay until "drover job stop --purge" deletes the job.
 
 Allocations that may run again are kept, as are the results that a job still
 needs and the last run of a periodic job if it did not succeed. A node that is

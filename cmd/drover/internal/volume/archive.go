@@ -136,7 +136,8 @@ func newVolumeImport(a *cli.App) *cobra.Command {
 The archive may be compressed with gzip or zstd. Create the volume first, or stop the jobs
 that use it.
 
-A pool volume keeps its current contents as a snapshot. A plain directory must be empty.
+If a pool volume has files, the command prompts first, and keeps them as a snapshot. With
+standard input, that requires --yes. A plain directory must be empty.
 An archive that is truncated or too large, or has devices or paths outside the volume,
 changes nothing. This command requires the alloc-exec capability.`,
 		Example: `  drover volume create pg --capacity 20GiB && drover volume import pg pg.tar.zst
@@ -176,8 +177,8 @@ func importArchive(ctx context.Context, a *cli.App, c *api.Client, name, path st
 	if _, _, err := c.Volume(ctx, name, api.QueryOptions{}); err != nil {
 		return err
 	}
-	if !yes && cli.IsTerminal(a.In) {
-		if err := a.Confirm(fmt.Sprintf("Replace the contents of volume %q with %s?", name, path)); err != nil {
+	if !yes {
+		if err := confirmImport(ctx, a, c, name, path); err != nil {
 			return err
 		}
 	}
@@ -190,6 +191,22 @@ func importArchive(ctx context.Context, a *cli.App, c *api.Client, name, path st
 	_, err = fmt.Fprintf(a.Out, "Imported %s into volume %q.\n%s", humanize.Bytes(res.Bytes), name,
 		describePrevious(res))
 	return err
+}
+
+// confirmImport asks before an import replaces files.
+func confirmImport(ctx context.Context, a *cli.App, c *api.Client, name, path string) error {
+	plan, _, err := c.PlanImport(ctx, name, api.QueryOptions{})
+	cannotTell := errors.Is(err, &api.Error{Code: api.CodeNoRoute}) // the servers are older
+
+	switch {
+	case err != nil && !cannotTell:
+		return err
+	case err == nil && !plan.ReplacesFiles:
+		return nil
+	case path == "-": // standard input has the archive, so it cannot have the answer
+		return fmt.Errorf("the import would replace the contents of volume %q; use --yes to confirm that", name)
+	}
+	return a.Confirm(fmt.Sprintf("Replace the contents of volume %q with %s?", name, path))
 }
 
 func completeVolumeAndFile(a *cli.App) cobra.CompletionFunc {

@@ -140,11 +140,11 @@ func (f *snapshotFlags) add(a *cli.App, cmd *cobra.Command) {
 	cmd.ValidArgsFunction = completeSnapshots(a)
 }
 
-// request asks for confirmation on a terminal, and returns the request for a snapshot.
+// request asks for confirmation, and returns the request for a snapshot.
 func (f *snapshotFlags) request(ctx context.Context, a *cli.App, c *api.Client,
 	name, question string) (api.VolumeSnapshotRequest, error) {
 	id, err := nodeID(ctx, c, f.node)
-	if err == nil && !f.yes && cli.IsTerminal(a.In) {
+	if err == nil && !f.yes {
 		err = a.Confirm(question)
 	}
 	return api.VolumeSnapshotRequest{Name: name, NodeID: id}, err

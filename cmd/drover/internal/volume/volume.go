@@ -229,7 +229,7 @@ wait for "drover volume import" or "drover volume allow-empty".`,
 		SuggestFor: []string{"rm", "remove"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			if !yes && cli.IsTerminal(a.In) {
+			if !yes {
 				if err := a.Confirm(deleteQuestion(ctx, c, args[0])); err != nil {
 					return err
 				}
