@@ -30,6 +30,8 @@ type PoolSyncRequest struct {
 	// The leader responds once the assignments differ from those with this digest, or after Wait.
 	Digest string        `json:",omitempty"`
 	Wait   time.Duration `json:",omitempty"`
+	// Deleted lists the deleted volumes that the node has kept, including directories. From level 8 on.
+	Deleted []DeletedCopy `json:",omitempty"`
 }
 
 // PoolVolumeStatus is what a node has of one pool volume. The node reports every volume that it has data of or an
@@ -101,6 +103,8 @@ type PoolAssignment struct {
 	// Grows lets the primary exceed CapacityMB as the volume fills, up to CeilingMB unless that is 0. From level 8 on.
 	Grows     bool  `json:",omitempty"`
 	CeilingMB int64 `json:",omitempty"`
+	// Keep, with Deleted, tells the node to keep the data for a while. From level 8 on.
+	Keep *state.DeletedVolume `json:",omitempty"`
 }
 
 // SyncPool reports a node's pool volumes to the leader and waits for its assignments.

@@ -30,6 +30,11 @@ type VolumeOrder struct {
 	After int64 `json:",omitempty"`
 	// Confirm, with Check, is the restore generation in which a user has accepted Dir as the volume's current data.
 	Confirm uint64 `json:",omitempty"`
+
+	// Keep, with Remove, tells the node to keep the data for a while. From level 8 on, like Undelete.
+	Keep *state.DeletedVolume `json:",omitempty"`
+	// Undelete takes back the kept data whose ID is Dir, instead of creating a directory.
+	Undelete bool `json:",omitempty"`
 }
 
 // VolumeWork is the progress of a VolumeOrder. The leader repeats the order until it is done.
@@ -47,6 +52,8 @@ type VolumeWork struct {
 	SentIn uint64 `json:",omitempty"` // the restore generation of that move
 	// Paths has the directories by volume key, for a Check without Name. The pointer keeps VolumeWork comparable.
 	Paths *map[string]string `json:",omitempty"`
+	// Kept is set once an order with Keep has set data aside.
+	Kept *DeletedCopy `json:",omitempty"`
 }
 
 // PathOf returns the directory of a volume in Paths, or "".

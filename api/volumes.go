@@ -54,6 +54,9 @@ type VolumeView struct {
 	RestoreCommand string `json:",omitempty"`
 
 	Usage *CSIUsage `json:",omitempty"` // of a mounted CSI volume; only the leader knows it
+
+	// CanUndoDelete means that its nodes would keep its data for a while if it were deleted now.
+	CanUndoDelete bool `json:",omitempty"`
 }
 
 // VolumeReplication describes the nodes that have data of a pool volume.

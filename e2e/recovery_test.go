@@ -255,7 +255,8 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	if _, err := bed.WaitNodesReady(t.Context(), time.Minute, restored); err != nil {
 		t.Fatal(err)
 	}
-	wantOutput(t, command(t, restored[1], 0, "operator", "snapshot", "restore", "--yes", first), "restored", "own nodes")
+	wantOutput(t, command(t, restored[1], 0, "operator", "snapshot", "restore", "--yes", first),
+		"restored", "own nodes")
 	waitResponding(t, restored[0], "web", 3)
 	waitResponding(t, restored[1], "side", 1)
 	if got := len(testbed.Tasks(restored...)); got != 4 {

@@ -37,6 +37,7 @@ func (o Options) PlanDrain(snap *state.Snapshot, id string, drain state.Drain, n
 		stuck := func(s *state.DrainStep) bool { return s.Does == state.DrainNoRoom }
 		return cmp.Or(sign(stuck(&a), stuck(&b)), strings.Compare(a.Name, b.Name))
 	})
+	d.addLeftovers(out, n, &drain)
 	return out
 }
 
@@ -54,7 +55,7 @@ type drainedGroup struct {
 }
 
 func (d *drainPlanner) step(a *state.Alloc, drain *state.Drain) state.DrainStep {
-	out := state.DrainStep{AllocID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID}
+	out := state.DrainStep{AllocID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID, TaskGroup: a.TaskGroup}
 	switch j := d.snap.Job(a.Namespace, a.JobID); {
 	case drain.Spares(a):
 		out.Does = state.DrainStays
@@ -76,7 +77,11 @@ func (d *drainPlanner) move(a *state.Alloc, out *state.DrainStep) {
 		out.Why = "The allocation's job version no longer exists."
 		return
 	}
-	placed, _ := s.place([]request{{index: a.Index, spec: s.spec, kind: requestOutdated, stop: a}}, d.salt)
+	r := request{index: a.Index, spec: s.spec, kind: requestOutdated, stop: a}
+	if !d.snap.Holds(a) { // a drain has stopped it already
+		r.kind, r.stop = requestMissing, nil
+	}
+	placed, _ := s.place([]request{r}, d.salt)
 	if len(placed) > 0 {
 		n := s.fleet.nodes[placed[0].pos].node
 		out.Does = state.DrainMoves

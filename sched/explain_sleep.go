@@ -71,7 +71,7 @@ func (d *drainPlanner) sleepingSteps(n *state.Node) (out []state.DrainStep) {
 
 			out = append(out, state.DrainStep{
 				Name: fmt.Sprintf("%s.%s[0]", j.ID, g.spec.group.Name), Namespace: j.Namespace, JobID: j.ID,
-				Does: state.DrainNoRoom, Why: g.why,
+				Does: state.DrainNoRoom, Why: g.why, TaskGroup: g.spec.group.Name,
 			})
 		}
 	}

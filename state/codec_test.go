@@ -20,6 +20,7 @@ func everyCommand() []Command {
 		RegisterJob{RequestID: "r", Job: withPorts(testJob("a", 1), []int{80}, 1), EnforceIndex: true,
 			JobModifyIndex: 4, Time: 4},
 		StopJob{RequestID: "r", Namespace: "default", JobID: "a", Purge: true, Time: 5},
+		UndeleteVolume{RequestID: "r", Settings: &Volume{Name: "v"}, ID: "d", NodeIDs: []string{"n"}, Time: 5},
 		StopAlloc{RequestID: "r", AllocID: "x", Time: 6},
 		RegisterNode{Node: testNode("n1"), Time: 7},
 		SetNodeStatus{Term: 1, Changes: []NodeStatusChange{{NodeID: "n", Boot: 1, Status: NodeStatusDown,

@@ -46,6 +46,27 @@ type DrainPlan struct {
 	NodeID   string
 	NodeName string
 	Allocs   []DrainStep // those that cannot be placed come first
+
+	// Left is what a complete drain would leave behind. The drain succeeds only if there is nothing.
+	Left []DrainLeftover `json:",omitempty"`
+	// Remaining is what the node holds back now, whether or not a drain could move it. After a drain, it is the result.
+	Remaining []DrainLeftover `json:",omitempty"`
+}
+
+// Values of DrainLeftover.Kind.
+const (
+	LeftService = "service" // a group of a service has no allocation, and can get none on another node
+	LeftVolume  = "volume"  // the node has the only current copy of a volume
+)
+
+// DrainLeftover is a reason why a drained node is still needed.
+type DrainLeftover struct {
+	Kind      string // a Left constant
+	Namespace string
+	Name      string // of the job or the volume
+	TaskGroup string `json:",omitempty"`
+	Why       string `json:",omitempty"`
+	Remedy    string `json:",omitempty"`
 }
 
 // Effects of a drain on an allocation.
@@ -67,6 +88,7 @@ type DrainStep struct {
 	ToID      string `json:",omitempty"` // the node that would get the replacement now
 	ToName    string `json:",omitempty"`
 	Why       string `json:",omitempty"` // why the replacement cannot be placed
+	TaskGroup string `json:",omitempty"`
 }
 
 // Standing is a one-word summary of a job's status.

@@ -55,6 +55,8 @@ type Volume struct {
 	Unfilled bool `json:",omitempty"`
 	// Origin is the Origin, or else the Source, of the first request with Create that used it. From level 6 on.
 	Origin string `json:",omitempty"`
+	// Keep is set with Deleted if the nodes keep the data, so that the deletion can be undone. From level 8 on.
+	Keep KeptData `json:",omitzero"`
 }
 
 // Type returns the VolumeType constant for the storage that backs the volume.
@@ -112,6 +114,8 @@ type VolumeCopy struct {
 	Total  int64 `json:",omitempty"`
 	// Generation is the restore generation in which a move was started; from level 5 on.
 	Generation uint64 `json:",omitempty"`
+	// Undelete is set if Dir is among the node's deleted volumes, and must not be created empty; from level 8 on.
+	Undelete bool `json:",omitempty"`
 }
 
 func volumeTable() tableSpec[Volume] {
@@ -124,7 +128,7 @@ func volumeTable() tableSpec[Volume] {
 			command[CreateVolume](), command[MoveVolume](), command[DeleteVolume](), command[TendVolume](),
 			command[UpdateVolume](), command[ConvertVolume](), command[FailoverVolume](),
 			command[ChangePoolVolumes](), command[ReportPoolVolumes](),
-			command[ResumeVolume](), command[AdoptVolume](), command[NoteVolumeDir](),
+			command[UndeleteVolume](), command[ResumeVolume](), command[AdoptVolume](), command[NoteVolumeDir](),
 			command[NoteDirectoryCopy](), command[NoteUnlistedCopy](), command[AdoptDirectory](),
 			command[PutCSIVolume](), command[DeleteCSIVolume](), command[FinishCSIStep](), command[NoteCSISnapshot](),
 			command[ClaimCSIVolume](), command[AdvanceCSIClaim](), command[DetachCSIVolume](),

@@ -57,7 +57,7 @@ func (c MoveVolume) info() commandInfo {
 	return commandInfo{kind: "MoveVolume", level: 3, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
 }
 
-// DeleteVolume deletes an unused volume and its data.
+// DeleteVolume deletes an unused volume. From level 8 on, its nodes keep the data for a while: see DeletedVolume.
 type DeleteVolume struct {
 	RequestID string
 	Name      string // the volume's key
@@ -175,7 +175,7 @@ func (c CreateVolume) createOnNode(t *tx) (any, error) {
 	v.Capacity = 0
 	v.Old, v.OtherCopies = nil, nil
 	v.Sent, v.Chosen = false, 0
-	v.Deleted = false
+	v.Deleted, v.Keep = false, KeptData{}
 	v.Problem = ""
 	v.Copy = &VolumeCopy{NodeID: c.Volume.Copy.NodeID, Dir: c.Volume.Copy.Dir}
 	v.CreateIndex, v.ModifyIndex = 0, 0
@@ -340,7 +340,7 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 
 	t.dropRestores(func(r *VolumeRestore) bool { return r.Key == c.Name && r.Origin == r.NodeID })
 	t.setPending(c.Name, PendingRestore{})
-	return c.deleteData(t)
+	return c.deleteAndKeep(t)
 }
 
 func (c DeleteVolume) deleteData(t *tx) (any, error) {

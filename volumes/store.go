@@ -180,6 +180,26 @@ func (s *Store) Remove(name, dir string) error {
 	return errors.Join(mountsafe.RemoveAll(s.data("."+dir)), RemoveDirectory(s.data(dir)), s.UnmarkSent(dir))
 }
 
+// Dir returns the path of a directory of the store, which need not exist.
+func (s *Store) Dir(dir string) string { return s.data(dir) }
+
+// Reclaim makes dir the directory of a volume again. Unless it exists, take must move the data to the given path. That
+// is the last step that can fail, so removing a volume whose creation has failed deletes no data.
+func (s *Store) Reclaim(name, dir string, take func(path string) error) (string, error) {
+	if err := s.prepare(); err != nil {
+		return "", err
+	}
+	if _, err := os.Lstat(s.data(dir)); err == nil && s.Path(name) == s.data(dir) {
+		return s.data(dir), nil
+	}
+
+	path, err := s.claim(name, dir)
+	if err == nil {
+		err = take(path)
+	}
+	return path, err
+}
+
 // ErrNotEmpty is the error of Fill for a volume that has data.
 var ErrNotEmpty = errors.New("the volume is not empty")
 

@@ -230,6 +230,7 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.copyLogs(ctx) })
 	g.Go(func() error { return c.reportConditions(ctx) })
 	g.Go(func() error { return c.volumes.run(ctx) })
+	g.Go(func() error { return c.maintainTrash(ctx) })
 	g.Go(func() error { return c.pool.Run(ctx) })
 	g.Go(func() error { return c.volumeData.Run(ctx) })
 	g.Go(func() error { return c.shares.Run(ctx) })

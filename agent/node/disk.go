@@ -10,6 +10,7 @@ import (
 func (c *Client) diskConfig() *diskspace.Config {
 	cfg := diskspace.DefaultConfig(c.cfg.DataDir)
 	cfg.GCPercent, cfg.Reserved = c.cfg.Client.GCDiskPercent, int64(c.cfg.Client.Reserved.DiskMB)<<20
+	cfg.Stat = c.spaceWithoutTrash
 	cfg.Changed = func() {
 		c.diskChanged.Store(true)
 		c.LookAgain()

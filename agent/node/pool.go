@@ -25,8 +25,11 @@ func (c Config) poolConfig() pool.Config {
 }
 
 func (c *Client) openPool(ctx context.Context) (err error) {
+	cfg := c.cfg.poolConfig()
+	cfg.Trash = new(c.volumes.trash.bins())
 	c.pool, err = poolvol.Open(ctx, poolvol.Config{
-		Pool: c.cfg.poolConfig(), UsesFile: filepath.Join(c.cfg.DataDir, "client", "pool-mounts.json"),
+		Deleted: c.deletedVolumes,
+		Pool:    cfg, UsesFile: filepath.Join(c.cfg.DataDir, "client", "pool-mounts.json"),
 		NodeID: c.cfg.NodeID, Peers: c.peers, Logger: c.log,
 		Session: c.poolSession, CopyDir: c.volumes.copyForConversion, Changed: c.LookAgain,
 		Restart: func(use runtime.VolumeUse, reason string) { c.runner.RestartForVolume(use, reason) },

@@ -39,6 +39,7 @@ var _ apiserver.Volumes = (*volumeManager)(nil)
 // survive a change of leader.
 type volumeManager struct {
 	store *volumes.Store
+	trash *volumeTrash
 	peers *peers.Peers
 	log   hclog.Logger
 	// namedPath returns the path of the named volume that a container created, or "" if the node runs no containers.
@@ -77,6 +78,7 @@ func openVolumes(dir string, p *peers.Peers, log hclog.Logger, namedPath func(st
 		store: volumes.Open(dir), peers: p, log: log.Named("volumes"), namedPath: namedPath,
 		ops: map[string]*volumeOp{}, changed: func() {}, cluster: func() (uint64, int) { return 0, 0 },
 	}
+	v.trash = openTrash(v.store, namedPath, v.log)
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
 }
@@ -219,8 +221,13 @@ func (v *volumeManager) startOp(order *api.VolumeOrder, recorder *panics.Recorde
 
 func (v *volumeManager) runOp(ctx context.Context, op *volumeOp) {
 	var path string
+	var kept *api.DeletedCopy
 	var err error
 	switch o := &op.order; {
+	case o.Remove && o.Keep != nil:
+		kept, err = v.discard(ctx, o)
+	case o.Undelete:
+		path, err = v.undelete(o)
 	case o.Remove && o.Named:
 		err = v.removeNamed(o.Name)
 	case o.Remove:
@@ -243,7 +250,7 @@ func (v *volumeManager) runOp(ctx context.Context, op *volumeOp) {
 		return
 	}
 	v.log.Info("volume operation finished", "volume", op.order.Name, "path", path, "removed", op.order.Remove)
-	op.result.Done, op.result.Path = true, path
+	op.result.Done, op.result.Path, op.result.Kept = true, path, kept
 	v.changed()
 	if path != "" {
 		op.result.Capacity = volumes.Capacity(path)

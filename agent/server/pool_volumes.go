@@ -157,6 +157,14 @@ func (s *Server) orphans(snap *state.Snapshot) []api.OrphanedImage {
 	return nil
 }
 
+// deletedVolumes returns what nodes have kept of deleted volumes. Only the leader knows that.
+func (s *Server) deletedVolumes(snap *state.Snapshot) []api.DeletedCopy {
+	if t := s.term.Load(); t != nil {
+		return t.pools.Deleted(snap)
+	}
+	return nil
+}
+
 // orphanWarning returns warnings if nodes have images of visible namespaces that belong to no volume.
 func (s *Server) orphanWarning(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
 	var names []string

@@ -334,6 +334,8 @@ func (s *Server) Decider() apiserver.Decider {
 		Garbage: sched.GarbageNow, Guard: s.evictionsView,
 		PlacePoolVolume: sched.PlacePoolVolume, LiveVolume: s.liveVolume, Orphans: s.orphans,
 		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll, Forecast: opts.Forecast, ExplainTo: sched.ExplainTo,
+		DeletedVolumes: s.deletedVolumes,
+
 		Topology: sched.Topology, Room: sched.Room, PlanDrain: opts.PlanDrain, PlanRebalance: opts.PlanRebalance,
 	}
 }

@@ -82,6 +82,7 @@ func (c *volumeController) round(ctx context.Context) (busy bool, err error) {
 // volumeOp is a request to a node, or a result that is known without one.
 type volumeOp struct {
 	addr   string
+	nodeID string // set for a removal
 	order  api.VolumeOrder
 	result *state.TendVolume
 	// retried is set for a creation whose failure is already stored. It continues because allocations wait for it.
@@ -93,6 +94,7 @@ type volumeOp struct {
 func pendingVolumeOps(snap *state.Snapshot, v *state.Volume) (out []volumeOp) {
 	if c := v.Copy; c != nil {
 		op := volumeOp{order: api.VolumeOrder{Name: v.Key(), Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
+		op.order.Undelete = c.Undelete
 		op.retried = v.NodeID == "" && v.Problem != "" && len(snap.VolumeUsers(v)) > 0
 		to, from := snap.Node(c.NodeID), snap.Node(v.NodeID)
 		if from != nil {
@@ -111,6 +113,7 @@ func pendingVolumeOps(snap *state.Snapshot, v *state.Volume) (out []volumeOp) {
 	}
 	for _, old := range v.Old {
 		op := volumeOp{order: api.VolumeOrder{Name: v.Key(), Dir: old.Dir, Remove: true, Named: old.Named()}}
+		op.nodeID, op.order.Keep = old.NodeID, snap.DeletedVolume(v, old.NodeID, old.Dir)
 		switch n := snap.Node(old.NodeID); {
 		case n == nil:
 			op.result = &state.TendVolume{Gone: true}
@@ -138,6 +141,9 @@ func (c *volumeController) run(ctx context.Context, op volumeOp) error {
 		}
 		if op.order.Remove && (work.Done || work.Problem != "") {
 			condition.ObserveVolume(ctx, op.order.Name, "remove its data", condition.Failure(work.Problem))
+		}
+		if work.Kept != nil { // a user may undo the deletion before the node's next report
+			c.pools.NoteDeleted(op.nodeID, *work.Kept, c.s.store.Snapshot().Date(c.clock.Now()))
 		}
 		if update = c.statusUpdate(&op.order, work); update == nil {
 			return nil

@@ -150,6 +150,10 @@ func spaceTaken(snap *state.Snapshot, cmd state.Command) (v *state.Volume, nodeI
 		if cmd.Volume.Copy != nil {
 			return cmd.Volume, cmd.Volume.Copy.NodeID
 		}
+	case state.UndeleteVolume:
+		if !cmd.Named { // jobs create those, on the nodes that they may use
+			return cmd.Settings, cmd.NodeIDs[0]
+		}
 	case state.MoveVolume:
 		if v = snap.Volume(cmd.Name); v != nil && v.NodeID != cmd.To.NodeID {
 			return v, cmd.To.NodeID

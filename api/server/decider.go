@@ -58,6 +58,9 @@ type Decider struct {
 	LiveVolume func(v *state.Volume) *state.Volume
 	// Orphans returns the images that belong to no volume, see api.Client.OrphanedImages. It is optional.
 	Orphans func(snap *state.Snapshot) []api.OrphanedImage
+	// DeletedVolumes returns what ready nodes have kept of deleted volumes, the latest deletion and the newest copy
+	// first. It is optional.
+	DeletedVolumes func(snap *state.Snapshot) []api.DeletedCopy
 	// Guard returns the state of the eviction guard. It is only used on the leader.
 	Guard func() api.EvictionsView
 }

@@ -101,7 +101,19 @@ func (c *call) redactDrainPlan(p *state.DrainPlan) {
 			a.Namespace = ""
 			a.JobID = ""
 			a.Name = hiddenName
-			a.Why = ""
+			a.Why, a.TaskGroup = "", ""
+		}
+	}
+
+	for _, list := range [][]state.DrainLeftover{p.Left, p.Remaining} {
+		for i, x := range list {
+			visible := c.canSeeJobs(x.Namespace)
+			if x.Kind == state.LeftVolume {
+				visible = c.grant.Allows(api.CapVolumeRead, x.Namespace)
+			}
+			if !visible {
+				list[i] = state.DrainLeftover{Kind: x.Kind, Name: hiddenName}
+			}
 		}
 	}
 }

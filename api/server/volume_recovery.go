@@ -12,11 +12,15 @@ import (
 )
 
 func listOrphans(c *call) ([]api.OrphanedImage, error) {
+	snap := c.s.b.State.Snapshot()
 	visible := []api.OrphanedImage{}
-	for _, o := range c.orphans(c.s.b.State.Snapshot()) {
-		if c.grant.Allows(api.CapVolumeRead, o.Namespace) {
+	for _, o := range c.orphans(snap) {
+		if c.grant.Allows(api.CapOperatorRead, "") && c.grant.Allows(api.CapVolumeRead, o.Namespace) {
 			visible = append(visible, o)
 		}
+	}
+	for _, d := range c.deletedVolumes(snap) {
+		visible = append(visible, deletedView(snap, &d))
 	}
 	return visible, nil
 }
@@ -28,16 +32,11 @@ func (c *call) orphans(snap *state.Snapshot) []api.OrphanedImage {
 	return c.s.b.Decider.Orphans(snap)
 }
 
-// adoptVolume is for operators only: the namespace may have belonged to someone else when the image was written.
+// adoptVolume undoes a deletion, or adopts other data. The latter is for operators only: the namespace may have
+// belonged to someone else when the image was written.
 func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	if err := c.checkVolumeWrite(snap, c.opts.namespace); err != nil {
-		return nil, err
-	}
-	if !c.grant.ManagesVolumes() {
-		err := api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
-			"permission denied: adopting an image requires %s in all namespaces", api.CapVolumeWrite)
-		c.audit(c.r.URL.Path, err)
 		return nil, err
 	}
 	if index, done := snap.Answered(c.requestID); done {
@@ -47,13 +46,27 @@ func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, erro
 	key := snap.VolumeKey(c.opts.namespace, c.id(), true)
 	v, onlyNode := snap.Volume(key), req.NodeID != "" && req.ID == "" && req.As == ""
 	directory := v != nil && v.Type() == state.VolumeTypeCreated && !v.Deleted
-	if onlyNode && (directory || len(snap.UnlistedCopies(key)) > 0) {
-		return c.commit(state.AdoptDirectory{RequestID: c.requestID, Key: key, NodeID: req.NodeID, Time: c.s.b.Now()})
-	}
-
+	choosesDirectory := onlyNode && (directory || len(snap.UnlistedCopies(key)) > 0)
 	copies := slices.DeleteFunc(c.orphans(snap), func(o api.OrphanedImage) bool {
 		return o.Name != c.id() || o.Namespace != c.opts.namespace || !strings.HasPrefix(o.ID, req.ID)
 	})
+
+	// Data from before a restore or from another cluster comes first: its advice is to delete the volume and adopt.
+	adoptsOther := c.grant.ManagesVolumes() && (choosesDirectory || len(copies) > 0)
+	if deleted := c.lastDeleted(snap, req); len(deleted) > 0 && !adoptsOther {
+		return c.undelete(snap, deleted, req)
+	}
+	if !c.grant.ManagesVolumes() {
+		err := api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
+			"permission denied: no ready node has a deleted volume %s of your namespace, and adopting an image "+
+				"requires %s in all namespaces", c.id(), api.CapVolumeWrite)
+		c.audit(c.r.URL.Path, err)
+		return nil, err
+	}
+	if choosesDirectory {
+		return c.commit(state.AdoptDirectory{RequestID: c.requestID, Key: key, NodeID: req.NodeID, Time: c.s.b.Now()})
+	}
+
 	chosen, err := c.chooseOrphan(copies, req.NodeID)
 	if err != nil {
 		return nil, err
@@ -75,7 +88,7 @@ func (c *call) chooseOrphan(copies []api.OrphanedImage, nodeID string) (*api.Orp
 	switch {
 	case i < 0:
 		return nil, api.NewError(api.CodeNotFound, list,
-			"no ready node has a matching image of volume %s in namespace %s", c.id(), c.opts.namespace)
+			"no ready node has a matching image or deleted copy of volume %s in namespace %s", c.id(), c.opts.namespace)
 	case copies[0].ID != copies[len(copies)-1].ID:
 		return nil, api.NewError(api.CodeConflict, list+", and choose one with --id",
 			"several former volumes had the name %s", c.id())

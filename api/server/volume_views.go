@@ -112,6 +112,7 @@ func (c *call) volumeView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	view.Allocations = []api.VolumeUser{}
 	view.Unclaimed = e.owner.Namespace == ""
 	view.AwaitsData = snap.AwaitsData(e.owner.Key) && !v.Deleted
+	view.CanUndoDelete = snap.CanUndoDelete(e.owner.Key)
 	view.RestoreCommand = restoreAdvice(snap, e.owner, nodes)
 	if describe := volumeKinds()[e.kind].describe; describe != nil {
 		describe(c, snap, &view)

@@ -157,7 +157,8 @@ func TestUninstallFiles(t *testing.T) {
 			a := cli.NewApp(strings.NewReader(""), &out, &out)
 			a.Machine, a.Inspector = m, daemon.Inspector{Facts: preflight.Gather, Traces: traces}
 			a.Getenv = func(name string) string { return map[string]string{"HOME": "/root"}[name] }
-			code := execute(t.Context(), a, []string{"uninstall", "--yes", "--delete-data", "--data-dir", m.Path("/data")})
+			args := []string{"uninstall", "--yes", "--delete-data", "--data-dir", m.Path("/data")}
+			code := execute(t.Context(), a, args)
 			if code != c.code || !strings.Contains(out.String(), c.want) {
 				t.Errorf("exit code %d\n%s", code, out.String())
 			}

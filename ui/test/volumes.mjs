@@ -102,7 +102,7 @@ test("a volume moves, and a failover states its loss", async () => {
 
 test("deleting a volume requires its name", async () => {
   await page.locator(".title").getByRole("button", { name: "Delete…" }).click();
-  await dialog().getByText("its replicas and its snapshots will be lost permanently").waitFor();
+  await dialog().getByText("Its data is kept for seven days").waitFor();
   assert.ok(await dialog().getByRole("button", { name: "Delete", exact: true }).isDisabled());
   await dialog().getByLabel("Type the volume's name").fill("ledger");
   await confirm("Delete");

@@ -11,6 +11,7 @@
 //	DIR/xfs/                             its mount point
 //	DIR/[xfs/]volumes/ID/live.img        the live image
 //	DIR/[xfs/]volumes/ID/snapshots/      NAME.img and NAME.json
+//	DIR/[xfs/]volumes/+deleted/          deleted volumes; see package trash
 //	DIR/mounts/ID, DIR/mounts/ID@HANDLE  mounted volumes and snapshots
 //
 // Every image is prepared under a temporary name, synced and renamed, so the process may be killed at any moment. Loop

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drover-io/drover/internal/host/trash"
 	"github.com/drover-io/drover/internal/keylock"
 )
 
@@ -54,6 +55,8 @@ type Config struct {
 	// Simulated replaces file systems and loop devices with ordinary files and directories. It needs no privileges,
 	// and is meant for tests with little data.
 	Simulated bool
+	// Trash has the node's deleted directories. The pool counts their space as free, and takes it when it needs it.
+	Trash *trash.Bins
 }
 
 // Pool is the storage pool of a node.
@@ -90,6 +93,8 @@ type Pool struct {
 
 	permanent int64     // budget.permanent when it was last measured
 	exhausted time.Time // when Maintain last found nothing to delete; zero after a new snapshot
+
+	trash atomic.Pointer[trash.Bin] // the deleted volumes; nil while the pool is closed
 
 	warning atomic.Value // a string; see Status.Warning
 
@@ -158,7 +163,7 @@ func New(cfg Config) *Pool {
 		cfg: cfg, pending: map[string]int64{}, pulling: map[string]bool{}, spares: map[string]time.Time{},
 		step: func(string) {}, outdated: make(chan struct{}, 1),
 	}
-	p.sys = &kernel{dir: cfg.Dir, size: cfg.Size}
+	p.sys = &kernel{dir: cfg.Dir, size: cfg.Size, bins: p.bins}
 	if cfg.Simulated {
 		p.sys = &simulated{dir: cfg.Dir, size: cfg.Size}
 	}
@@ -191,7 +196,12 @@ func (p *Pool) openLocked(ctx context.Context, create bool) error {
 	if err := p.recover(ctx, root); err != nil {
 		return fmt.Errorf("clean up after interrupted operations: %w", err)
 	}
+	bin, err := trash.Open(filepath.Join(root, trashDir))
+	if err != nil {
+		return fmt.Errorf("read the deleted volumes: %w", err)
+	}
 	p.root = root
+	p.trash.Store(bin)
 	return nil
 }
 
@@ -278,6 +288,7 @@ func (p *Pool) Shutdown(ctx context.Context) error {
 		return err
 	}
 	p.root = ""
+	p.trash.Store(nil)
 	return p.sys.close(ctx, false)
 }
 

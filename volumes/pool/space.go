@@ -139,6 +139,7 @@ func (p *Pool) short() (bool, error) {
 	size, free, err := p.sys.usage()
 	if err == nil && free < headroom(size) {
 		p.sys.settle()
+		p.yieldHeadroom()
 		size, free, err = p.sys.usage()
 	}
 	return err == nil && free < headroom(size), err

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/host/trash"
 )
 
 const (
@@ -30,7 +31,8 @@ const (
 // kernel implements system with XFS, loop devices and ext4. Pool.mu guards its fields.
 type kernel struct {
 	dir  string
-	size int64 // see Config.Size
+	size int64             // see Config.Size
+	bins func() trash.Bins // may be nil
 
 	root    string // directory of the volumes, once the pool is open
 	grownTo int64  // size of the image when its file system was last extended
@@ -110,6 +112,7 @@ func (k *kernel) createImage(ctx context.Context) error {
 		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|flagNoCOW))
 	}
 	size := min(initialImageSize, limit)
+	_ = k.trashOnDisk().MakeRoom(k.dir, size) // the allocation reports a lack of space
 	if err := f.Truncate(size); err != nil {
 		return err
 	}
@@ -166,6 +169,7 @@ func (k *kernel) limit() (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	free += k.trashOnDisk().Bytes()
 	var current, limit int64
 	if k.native() {
 		limit = min(size, free+k.allocated()+k.overwritten)
@@ -233,6 +237,7 @@ func (k *kernel) reserve(n int64) error {
 	target := max(current, min(limit, roundUp(need+max(need/6, min(3<<30, need/2)), growthStep)))
 	// fstrim punches holes into the image, which are filled again here.
 	if target > current || allocated < current {
+		_ = k.trashOnDisk().MakeRoom(k.dir, target-allocated) // the allocation reports a lack of space
 		if err := k.allocateImage(target); err != nil {
 			return fmt.Errorf("%w: cannot extend %s: %w; free space on its file system", ErrNoSpace, k.image(), err)
 		}

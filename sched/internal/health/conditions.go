@@ -174,7 +174,8 @@ func (o *overview) nameDiskUsers(p *state.Problem, c state.Condition) {
 		switch {
 		case a.TerminalClient():
 			p.Suggestions = append(p.Suggestions, state.Suggested{
-				Text: "Delete finished batch jobs and replaced allocations, with their files", Command: "drover system gc",
+				Text:    "Delete finished batch jobs and replaced allocations, with their files",
+				Command: "drover system gc",
 			})
 		case j != nil && !j.Group(a.TaskGroup).EphemeralDisk.Sticky: // a replacement would inherit a sticky disk
 			p.Suggestions = append(p.Suggestions, state.Suggested{

@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { ApiError, write } from "../api";
 import { Action } from "../components/dialog";
 import { formatList, pluralize, shellQuote } from "../format";
-import type { AllocListItem, DrainAnswer, DrainPlan, DrainStep } from "../types";
+import type { AllocListItem, DrainAnswer, DrainLeftover, DrainPlan, DrainStep } from "../types";
 import { VolumesAtStake } from "./losses";
 
 interface NodeRef {
@@ -169,6 +169,7 @@ function DrainPreview({ node }: { node: NodeRef }) {
         </p>
       )}
       <Unplaceable steps={stepsWith("no room")} />
+      <Leftovers items={plan.Left ?? []} />
       {moves.length > 0 && (
         <ul class="moves" tabIndex={0} aria-label="Planned migrations">
           {moves.map((s) => (
@@ -195,5 +196,19 @@ export function Unplaceable({ steps }: { steps: DrainStep[] }) {
     <p class="unplaceable">
       <b>{pluralize(steps.length, "allocation")} cannot be placed on another node:</b> {names}. {steps[0]!.Why}
     </p>
+  );
+}
+
+/** Lists the services that a drain leaves down, and the volumes whose only copy it leaves on the node. */
+export function Leftovers({ items }: { items: DrainLeftover[] }) {
+  return (
+    <>
+      {items.map((x, i) => (
+        <p class="loss" key={i}>
+          <b>{x.Kind === "service" ? `Job ${x.Name} cannot run elsewhere.` : `Volume ${x.Name} stays on the node.`}</b>{" "}
+          {x.Why} {x.Remedy}
+        </p>
+      ))}
+    </>
   );
 }

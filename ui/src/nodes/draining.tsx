@@ -3,7 +3,7 @@ import { now } from "../live";
 import { Panel } from "../components/common";
 import type { AllocListItem, Drain, NodeView } from "../types";
 import { pluralize, formatDate, formatDuration } from "../format";
-import { Unplaceable, useDrainPlan } from "./actions";
+import { Leftovers, Unplaceable, useDrainPlan } from "./actions";
 
 const isTerminal = (a: AllocListItem) => ["complete", "failed", "lost"].includes(a.ClientStatus);
 
@@ -43,6 +43,20 @@ export function Draining({ node, strategy, allocs }: { node: NodeView; strategy:
               : "The deadline has passed. Remaining allocations are being stopped."}
         </p>
         <Unplaceable steps={(plan?.Allocs ?? []).filter((s) => s.Does === "no room")} />
+        <Leftovers items={plan?.Left ?? []} />
+      </div>
+    </Panel>
+  );
+}
+
+/** Shows why a node that takes no allocations is still needed, as after a drain. */
+export function StillNeeded({ node }: { node: NodeView }) {
+  const { plan } = useDrainPlan(node);
+  if (!plan?.Remaining?.length) return null;
+  return (
+    <Panel title="Still needed">
+      <div class="meters">
+        <Leftovers items={plan.Remaining} />
       </div>
     </Panel>
   );

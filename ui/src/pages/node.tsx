@@ -3,7 +3,7 @@ import { query } from "../api";
 import { useQuery } from "../live";
 import { CancelDrain, Drain, Eligibility, DeclareLost } from "../nodes/actions";
 import { AgentLog } from "../nodes/agentlog";
-import { Draining } from "../nodes/draining";
+import { Draining, StillNeeded } from "../nodes/draining";
 import { statusOfNode } from "../nodes/status";
 import { AllocTable, sortBySeverity, allocStatus, previousRank } from "../components/alloctable";
 import { ByPrefix } from "../components/byprefix";
@@ -56,6 +56,7 @@ function ClientNode({ id }: { id: string }) {
       <div class="cols">
         <div class="stack">
           {n.DrainStrategy && <Draining node={n} strategy={n.DrainStrategy} allocs={allocs ?? []} />}
+          {!n.Drain && n.SchedulingEligibility === "ineligible" && <StillNeeded node={n} />}
           {!n.Drain && (explanation?.Problems ?? []).length > 0 && (
             <Panel title="Scheduling problems">
               <ul class="reasons">

@@ -191,8 +191,15 @@ function Delete({ volume: v }: { volume: VolumeView }) {
       <p>
         {v.Network
           ? "Jobs can no longer mount the share. Its files stay on the server."
-          : `All data of the volume${v.Pool ? ", its replicas and its snapshots" : ""} will be lost permanently.`}
+          : v.CanUndoDelete
+            ? "Its data is kept for seven days, or until the space is needed. Until then, this brings it back:"
+            : `All data of the volume${v.Pool ? ", its replicas and its snapshots" : ""} will be lost permanently.`}
       </p>
+      {v.CanUndoDelete && (
+        <p>
+          <code>{command("adopt", v)}</code>
+        </p>
+      )}
       <InUse volume={v} />
       <label class="form-row">
         <span>Type the volume's name</span>

@@ -50,6 +50,8 @@ type Config struct {
 	InUse func(use runtime.VolumeUse) bool
 	// Changed is called when the result of Describe may have changed. It must not block.
 	Changed func()
+	// Deleted lists the deleted volumes that the node has kept, of all kinds. It may be nil.
+	Deleted func() []api.DeletedCopy
 }
 
 // Session identifies a node's registration.

@@ -110,6 +110,7 @@ func (s *syncer) exchange(ctx context.Context, session Session) bool {
 		resp, err = server.SyncPool(ctx, &api.PoolSyncRequest{
 			NodeID: s.cfg.NodeID, ClusterID: session.ClusterID, Boot: session.Boot, Seq: s.seq,
 			Volumes: s.statuses(session.ClusterID), Sent: sent, Digest: s.digest, Wait: wait,
+			Deleted: s.deleted(),
 		})
 		if err != nil && errors.Is(context.Cause(reqCtx), errNews) {
 			resp, err = nil, nil // not the server's fault

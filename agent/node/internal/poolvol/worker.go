@@ -105,7 +105,7 @@ func (w *worker) accept(ctx context.Context, a *assignment) error {
 		w.conversionErr, w.replica = nil, replicaState{}
 	}
 	w.assignment, w.status = a, state.PoolStatus{}
-	err := w.load(ctx)
+	err := errors.Join(w.undelete(ctx), w.load(ctx))
 	if a != nil {
 		w.record.Key, w.record.Namespace, w.status.Epoch = a.Key, a.Namespace, a.Epoch
 	}
@@ -303,7 +303,7 @@ func (w *worker) remove(ctx context.Context) error {
 		}
 	}
 	had := w.hasData()
-	if err := w.locked(ctx, func() error { return w.pool.Remove(ctx, w.id) }); err != nil {
+	if err := w.locked(ctx, func() error { return w.removeOrKeep(ctx) }); err != nil {
 		return err
 	}
 	if had {

@@ -30,6 +30,7 @@ func assignment(snap *state.Snapshot, v *state.Volume, m *state.PoolMember) api.
 		ID: p.ID, Key: v.Key(), Generation: p.Generation, Epoch: m.Epoch, Role: m.Role, CapacityMB: p.CapacityMB,
 		Policy: p.Policy, Created: p.Created, PrimaryID: v.NodeID, KeepAs: m.KeepAs, Deleted: v.Deleted,
 		Adopted: p.Adopted, Grows: snap.GrowsOn(v, m.NodeID),
+		Keep: snap.DeletedVolume(v, m.NodeID, p.ID),
 	}
 	if !v.Scoped && v.Namespace != state.NamespaceDefault {
 		a.Namespace = v.Namespace

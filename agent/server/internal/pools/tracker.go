@@ -37,8 +37,9 @@ const (
 type Tracker struct {
 	changed chan struct{}
 
-	mu    sync.Mutex
-	nodes map[string]*nodeReport // by node ID
+	mu      sync.Mutex
+	nodes   map[string]*nodeReport       // by node ID
+	deleted map[string][]api.DeletedCopy // by node ID
 
 	cachedAt [4]uint64 // restore generation and indexes of the volumes, nodes and quotas in cached
 	cached   map[string][]api.PoolAssignment
@@ -53,7 +54,8 @@ type nodeReport struct {
 
 // NewTracker returns a tracker without reports.
 func NewTracker() *Tracker {
-	return &Tracker{changed: make(chan struct{}, 1), nodes: map[string]*nodeReport{}, ceilings: newCeilings()}
+	return &Tracker{changed: make(chan struct{}, 1), nodes: map[string]*nodeReport{}, ceilings: newCeilings(),
+		deleted: map[string][]api.DeletedCopy{}}
 }
 
 // Changed receives a value after a report has been recorded. Only one goroutine may receive from it.
@@ -76,6 +78,7 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 	if last != nil && cmp.Or(cmp.Compare(last.boot, next.boot), cmp.Compare(last.seq, next.seq)) > 0 {
 		return
 	}
+	t.recordDeletedLocked(req.NodeID, req.Deleted, date)
 	if last == nil && len(next.volumes) == 0 && snap.Generation() == 0 { // after a restore, that is news
 		return
 	}

@@ -33,7 +33,8 @@ func newStackDelete(a *cli.App) *cobra.Command {
 		Short: "Delete the jobs, secrets and builds of a stack",
 		Long: `List the jobs of a stack, the secrets that its Compose project and env files have
 stored, and its builds, and delete them after a prompt. Volumes are deleted only
-with --volumes. If you keep them, keep your own copy of the passwords to their data.
+with --volumes, and "drover volume adopt" can undo that for seven days. The secrets
+do not return, so keep your own copy of the passwords to the volumes' data.
 
 The command keeps what the stack did not create, such as external volumes, and what
 a stored version of another job uses. It also keeps volumes that hold a mounted

@@ -43,7 +43,8 @@ at the deadline are stopped. The agent keeps running, and the node accepts no ne
 allocations until you make it eligible again.
 
 The command monitors the drain. Ctrl-C detaches without canceling it. The exit code is
-1 if the node fails or the drain is canceled.` + RemoveHelp,
+1 if the node fails, the drain is canceled, or it leaves a service down or the only
+copy of a volume on the node. --dry-run predicts that, with the same exit code.` + RemoveHelp,
 		Example: `  drover node drain m2
   drover node drain --dry-run m2
   drover node drain --deadline 10m --message "new disk" m2
@@ -92,10 +93,16 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 		if err != nil {
 			return err
 		}
-		return writeDrainPlan(a.Out, plan)
+		if err := writeDrainPlan(a.Out, plan); err != nil {
+			return err
+		}
+		return leftoverError("a drain of node "+n.Name+" would leave", plan.Left)
 	case d.monitor:
 		if !n.Drain {
 			_, err := fmt.Fprintf(a.Out, "Node %s is not draining.\n", label)
+			if err == nil && n.SchedulingEligibility != state.NodeEligible { // the drain may have just ended
+				err = checkDrained(ctx, c, n)
+			}
 			return err
 		}
 	case d.disable:
@@ -116,6 +123,11 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 			return err
 		}
 	}
+	return d.follow(ctx, a, c, n)
+}
+
+// follow monitors a drain, and reports its result.
+func (d *drainOptions) follow(ctx context.Context, a *cli.App, c *api.Client, n api.NodeListItem) error {
 	started := time.Now()
 	monitor := &DrainMonitor{App: a, Client: c, Node: n, Out: a.Out, ignoreSystem: d.ignoreSystem}
 	err := monitor.Wait(ctx)
@@ -124,9 +136,13 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 			suggest.Command("node drain --monitor", "", n.Name))
 		return err
 	}
+	if err == nil {
+		err = checkDrained(ctx, c, n)
+	}
 	if err != nil {
 		return err
 	}
+
 	outcome := "is empty"
 	if monitor.systemAllocs > 0 {
 		outcome = "is running only system jobs"
@@ -168,7 +184,7 @@ func (d *drainOptions) start(ctx context.Context, a *cli.App, c *api.Client, n a
 		return err
 	}
 	_, err := fmt.Fprintf(a.Out, "Draining node %s: it accepts no new allocations; %s.\n", label, deadlineText)
-	warnAboutSleeping(ctx, a, c, n.ID, *spec)
+	warnAboutLeftovers(ctx, a, c, n.ID, *spec)
 	return err
 }
 

@@ -14,6 +14,11 @@ import (
 
 // writeDrainPlan prints what a drain would do to each allocation of a node.
 func writeDrainPlan(w io.Writer, p *state.DrainPlan) error {
+	if len(p.Allocs) == 0 && len(p.Remaining) > 0 {
+		_, err := fmt.Fprintf(w, "Node %s has no allocations. A drain would move %s.\n", p.NodeName,
+			humanize.Plural(len(p.Remaining)-len(p.Left), "volume"))
+		return err
+	}
 	if len(p.Allocs) == 0 {
 		_, err := fmt.Fprintf(w, "Node %s has no allocations: a drain would only prevent new placements.\n", p.NodeName)
 		return err
@@ -43,17 +48,58 @@ func formatDrainStep(s *state.DrainStep) string {
 	return "stays"
 }
 
-// warnAboutSleeping names the sleeping groups that need a drained node. The drain does not wait for them.
-func warnAboutSleeping(ctx context.Context, a *cli.App, c *api.Client, nodeID string, spec api.DrainSpec) {
+// warnAboutLeftovers says what a drain that has just started is expected to leave behind.
+func warnAboutLeftovers(ctx context.Context, a *cli.App, c *api.Client, nodeID string, spec api.DrainSpec) {
 	plan, err := c.PlanDrain(ctx, nodeID, spec)
 	if err != nil {
-		fmt.Fprintf(a.Err, "Warning: cannot check for sleeping services: %s\n", humanize.BriefError(err))
+		fmt.Fprintf(a.Err, "Warning: cannot predict the result of the drain: %s\n", humanize.BriefError(err))
 		return
 	}
 
-	for _, s := range plan.Allocs {
-		if s.AllocID == "" {
-			fmt.Fprintf(a.Err, "Warning: %s\n", cli.OneLine(s.Name+" "+formatDrainStep(&s)))
+	if err := leftoverError("the drain is expected to leave", plan.Left); err != nil {
+		fmt.Fprintf(a.Err, "Warning: %s\n", err)
+	}
+}
+
+// checkDrained returns an error if a node is still needed after its drain.
+func checkDrained(ctx context.Context, c *api.Client, n api.NodeListItem) error {
+	plan, err := c.PlanDrain(ctx, n.ID, api.DrainSpec{})
+	if err != nil {
+		return fmt.Errorf("the drain of node %s has ended, but its result is unknown: %w", n.Name, err)
+	}
+	return leftoverError("the drain of node "+n.Name+" has left", plan.Remaining)
+}
+
+// leftoverError describes what a drain leaves behind, or returns nil if there is nothing.
+func leftoverError(prefix string, all []state.DrainLeftover) error {
+	var details strings.Builder
+	counts := map[string]int{}
+	for _, x := range all {
+		counts[x.Kind]++
+		name := fmt.Sprintf("%q", x.Name)
+		if x.Namespace != "" && x.Namespace != api.DefaultNamespace {
+			name += " in namespace " + x.Namespace
+		}
+
+		line := "Volume " + name + " stays on the node. "
+		if x.Kind == state.LeftService {
+			line = "Job " + name + " cannot run on another node. "
+		}
+		details.WriteString("\n  " + cli.OneLine(strings.TrimSpace(line+x.Why)))
+		if x.Remedy != "" {
+			details.WriteString("\n    " + cli.OneLine(x.Remedy))
 		}
 	}
+
+	var parts []string
+	if n := counts[state.LeftService]; n > 0 {
+		parts = append(parts, humanize.Plural(n, "service")+" down")
+	}
+	if n := counts[state.LeftVolume]; n > 0 {
+		parts = append(parts, "the only copy of "+humanize.Plural(n, "volume")+" behind")
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s %s%s", prefix, strings.Join(parts, " and "), &details)
 }

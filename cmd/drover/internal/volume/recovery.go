@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +20,7 @@ func newVolumeOrphans(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Name"}
 	cmd := &cobra.Command{
 		Use:     "orphans",
-		Short:   "List the images in storage pools that belong to no volume",
+		Short:   "List deleted volumes, and other data that belongs to no volume",
 		Example: "  drover volume orphans",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -29,7 +31,7 @@ func newVolumeOrphans(a *cli.App) *cobra.Command {
 
 			type image = api.OrphanedImage
 			return cli.PrintList(a.Out, s, cli.List[image]{
-				Items: images, Empty: "No ready node has orphaned images.",
+				Items: images, Empty: "No ready node has deleted volumes or orphaned images.",
 				Name: func(o image) string { return o.Name },
 				Columns: []cli.Column[image]{
 					{Header: "Name", Cell: func(o image) string { return o.Name }},
@@ -38,13 +40,29 @@ func newVolumeOrphans(a *cli.App) *cobra.Command {
 					{Header: "Node", Cell: func(o image) string { return o.NodeName }},
 					{Header: "Role", Cell: func(o image) string { return formatRole(o.Primary) }},
 					{Header: "Generation", Cell: func(o image) string { return fmt.Sprint(o.Generation) }},
-					{Header: "Capacity", Cell: func(o image) string { return humanize.Bytes(o.CapacityMB << 20) }},
+					{Header: "Capacity", Cell: formatOrphanCapacity},
+					{Header: "Deleted", Cell: func(o image) string { return formatDate(o.DeletedAt) }},
+					{Header: "Expires", Cell: func(o image) string { return formatDate(o.ExpiresAt) }},
 				},
 			})
 		}),
 	}
 	s.AddFlags(cmd)
 	return cmd
+}
+
+func formatOrphanCapacity(o api.OrphanedImage) string {
+	if o.CapacityMB == 0 { // a directory
+		return ""
+	}
+	return humanize.Bytes(o.CapacityMB << 20)
+}
+
+func formatDate(date int64) string {
+	if date == 0 {
+		return ""
+	}
+	return humanize.Time(date)
 }
 
 func formatRole(primary bool) string {
@@ -59,14 +77,16 @@ func newVolumeAdopt(a *cli.App) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "adopt <volume>",
-		Short: "Create a volume from an orphaned image",
-		Long: `Create a pool volume from an image that "drover volume orphans" lists, with its former
-name, its data and its snapshots. Start all nodes first, so that the newest copy is known.
+		Short: "Bring back a deleted volume, or adopt an orphaned image",
+		Long: `Create a volume from data that "drover volume orphans" lists, with its former name and
+its snapshots. Start all nodes first, so that the newest copy is known. A deleted volume
+also gets its settings back. If several had the name, the one that was deleted last returns.
 
 If several nodes have a copy of a directory volume after the cluster was restored, --node
 selects the one that jobs use. Its jobs restart there, and the other copies are kept.
 
-This command requires the volume:write capability in all namespaces.`,
+Undoing a deletion requires the same capabilities as the deletion. Adopting other data
+requires volume:write in all namespaces.`,
 		Example: "  drover volume adopt pg\n  drover volume adopt --namespace shop pg --node m2",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) (err error) {
@@ -74,12 +94,17 @@ This command requires the volume:write capability in all namespaces.`,
 				return err
 			}
 			namespace := cmp.Or(a.CurrentNamespace(), api.DefaultNamespace)
+			before, _, _ := c.OrphanedImages(ctx, api.QueryOptions{}) // only for a hint
 			if _, err := c.AdoptVolume(ctx, args[0], req, api.WriteOptions{Namespace: namespace}); err != nil {
 				return err
 			}
 
 			m := &volumeMonitor{App: a, client: c, name: cmp.Or(req.As, args[0]), namespace: namespace}
-			return m.until(ctx, m.adopted)
+			if err := m.until(ctx, m.adopted); err != nil || req.ID != "" {
+				return err
+			}
+			mentionOtherDeleted(a, namespace, args[0], before)
+			return nil
 		}),
 	}
 	cmd.Flags().StringVar(&node, "node", "", "use the copy on this node (default: the last primary)")
@@ -89,12 +114,37 @@ This command requires the volume:write capability in all namespaces.`,
 	return cmd
 }
 
-// adopted reports whether the node uses the adopted data. A directory needs no confirmation.
-func (m *volumeMonitor) adopted(v *api.VolumeView) (done bool, err error) {
-	if v.Pool != nil {
-		return m.promoted(v)
+// mentionOtherDeleted says which volume has returned, if several deleted ones had the name.
+func mentionOtherDeleted(a *cli.App, namespace, name string, before []api.OrphanedImage) {
+	same := slices.DeleteFunc(before, func(o api.OrphanedImage) bool {
+		return o.Name != name || o.Namespace != namespace
+	})
+	same = slices.CompactFunc(same, func(x, y api.OrphanedImage) bool { return x.ID == y.ID })
+	if len(same) < 2 || same[0].DeletedAt == 0 {
+		return
 	}
-	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n", m.name, v.NodeName)
+
+	fmt.Fprintf(a.Out, "This is the one that was deleted last, at %s.\n", humanize.Time(same[0].DeletedAt))
+	for _, o := range same[1:] {
+		adopt := fmt.Sprintf("volume adopt --id %.8s --as %s", o.ID, suggest.Quote("old-"+name))
+		fmt.Fprintf(a.Out, "For the one that was deleted at %s: %s\n", humanize.Time(o.DeletedAt),
+			suggest.Command(adopt, namespace, name))
+	}
+}
+
+// adopted reports whether the node uses the adopted data.
+func (m *volumeMonitor) adopted(v *api.VolumeView) (done bool, err error) {
+	switch {
+	case v.Pool != nil:
+		return m.promoted(v)
+	case v.Status == api.VolumeFailed:
+		return true, fmt.Errorf("cannot adopt volume %q: %s", m.name, v.Problem)
+	case v.Copy != nil && v.Copy.Undelete:
+		return false, nil
+	}
+
+	nodes := cmp.Or(strings.Join(v.NodeNames, ", "), v.NodeName)
+	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n", m.name, nodes)
 	return true, err
 }
 

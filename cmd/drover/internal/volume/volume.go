@@ -217,10 +217,10 @@ func newVolumeDelete(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete <volume>",
 		Short: "Delete a volume and its data",
-		Long: `Delete a volume and its data. The volume must not be in use by any allocation. A pool
-volume's snapshots and replicas are deleted with it. A named volume that containers
-created is deleted on every node that has it. The files of a network share stay on its
-server.
+		Long: `Delete a volume, which must not be in use by any allocation. Its nodes keep its data and
+snapshots for seven days, or until they need the space. Until then, "drover volume adopt"
+brings it back. The files of a network share stay on its server. Deleting a CSI volume
+cannot be undone.
 
 If the volume's node is permanently lost, use --force. If that node ever returns, the
 data is still on it, in the directory that "drover volume status" shows now. The volume's jobs
@@ -258,8 +258,9 @@ const deleteWait = 30 * time.Second
 // deleteVolume deletes a volume, and waits until its name is free.
 func deleteVolume(ctx context.Context, a *cli.App, c *api.Client, name string, force bool) error {
 	m := &volumeMonitor{App: a, client: c, name: name}
+	canUndo := false
 	if v, _, err := c.Volume(ctx, name, api.QueryOptions{}); err == nil { // the deletion reports the error
-		m.namespace = v.Namespace
+		m.namespace, canUndo = v.Namespace, v.CanUndoDelete
 	}
 	if _, err := c.DeleteVolume(ctx, name, force, api.WriteOptions{}); err != nil {
 		return err
@@ -280,15 +281,22 @@ func deleteVolume(ctx context.Context, a *cli.App, c *api.Client, name string, f
 	if errors.Is(err, api.ErrNotFound) {
 		_, err = fmt.Fprintf(a.Out, "Deleted volume %q.\n", name)
 	}
+	if err == nil && canUndo {
+		_, err = fmt.Fprintf(a.Out, "To undo that within seven days, unless its space is needed: %s\n",
+			suggest.Command("volume adopt", m.namespace, name))
+	}
 	return err
 }
 
 // deleteQuestion returns the confirmation prompt of `volume delete`.
 func deleteQuestion(ctx context.Context, c *api.Client, name string) string {
-	if v, _, err := c.Volume(ctx, name, api.QueryOptions{}); err == nil && v.Network != nil {
+	switch v, _, err := c.Volume(ctx, name, api.QueryOptions{}); {
+	case err == nil && v.Network != nil:
 		return fmt.Sprintf("Delete volume %q? Its files stay at %s.", name, v.Network.Source)
+	case err == nil && v.CanUndoDelete:
+		return fmt.Sprintf("Delete volume %q? Its data is kept for seven days, or until the space is needed.", name)
 	}
-	return fmt.Sprintf("Delete volume %q and its data, including all snapshots and replicas?", name)
+	return fmt.Sprintf("Delete volume %q and its data permanently, including all snapshots and replicas?", name)
 }
 
 func completeVolumes(a *cli.App) cobra.CompletionFunc {
