@@ -58,6 +58,7 @@ type alloc struct {
 	images        map[string]string // the local name of the image that each task has requested
 
 	unrecordedExits atomic.Int32 // see finalExitDelay
+	pauses          atomic.Int32 // counts the starts and ends of pauses, so it is odd during one; see PauseWriters
 
 	disk atomic.Pointer[DiskUsage] // latest measurement
 	// diskRequested is set by a stats request, and cleared by the next scan.

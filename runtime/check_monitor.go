@@ -186,8 +186,10 @@ func (m *checkMonitor) start(ctx context.Context, c *activeCheck) {
 			result.image = m.readImage(ctx, task, timeout)
 		}
 		if result.image == nil {
-			result.status, result.output, result.diagnosis = probe.run(ctx)
-			result.slow = probe.slow.Swap(false)
+			m.a.outsidePauses(ctx, func() {
+				result.status, result.output, result.diagnosis = probe.run(ctx)
+				result.slow = probe.slow.Swap(false)
+			})
 		}
 		if ctx.Err() != nil {
 			return

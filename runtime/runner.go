@@ -172,6 +172,7 @@ type Runner struct {
 	runStarted chan struct{} // capacity 1; wakes sampleLogsLoop
 	copyLocks  keylock.Set   // serializes copyTemplates, by the volume's path
 	lastEnd    atomic.Int64  // see orderEnd
+	pauseMu    sync.Mutex    // serializes PauseWriters; acquired before mu
 
 	mu     sync.Mutex // acquired before any alloc.mu
 	allocs map[string]*alloc

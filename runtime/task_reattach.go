@@ -54,6 +54,7 @@ func (t *task) reattach(ctx context.Context) {
 			tr.Phase, tr.Runs = phaseRunning, max(tr.Runs, 1)
 		}, newEvent(EventReattached, "still running after the agent restarted"))
 		t.a.updateCgroup() // an older agent may have started the task without a weight
+		t.a.thaw()
 	default: // the task exited or vanished in the meantime; Wait returns the result or reports it as lost
 		t.persist(ctx, func(tr *taskRecord) { tr.Phase, tr.Runs = phaseRunning, max(tr.Runs, 1) })
 		return

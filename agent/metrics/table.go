@@ -182,7 +182,7 @@ func backupMetrics() []apiserver.Metric {
 		{Name: "drover_backup_overdue", Kind: apiserver.KindGauge, On: apiserver.OnServer,
 			Help: "1 if a scheduled off-site backup is overdue."},
 		{Name: "drover_backup_partial", Kind: apiserver.KindGauge, On: apiserver.OnServer,
-			Help: "1 if the newest off-site backup could not save a volume or an image."},
+			Help: "1 if the newest off-site backup could not save an image, or a volume consistently."},
 		{Name: "drover_backup_last_verification_timestamp_seconds", Kind: apiserver.KindGauge, Unit: "seconds",
 			On: apiserver.OnServer, Help: "Unix time of the last verification of backups; 0 if there was none."},
 		{Name: "drover_backup_damaged_repositories", Kind: apiserver.KindGauge, On: apiserver.OnServer,

@@ -174,7 +174,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c.volumeData = &voldata.Manager{Pools: c.pool, Store: c.volumes.store, NamedPath: c.dockerVolume,
 		InUse: c.runner.WrittenVolumes, Log: c.volumes.log}
 	c.backups = c.volumeData.OpenBackups(voldata.BackupConfig{Dir: filepath.Join(cfg.DataDir, "volumes", "backup"),
-		Mounts: os.Geteuid() == 0 && cfg.Simulated == nil, Server: cfg.Peers.To, Changed: c.LookAgain})
+		Mounts: os.Geteuid() == 0 && cfg.Simulated == nil, Server: cfg.Peers.To, Changed: c.LookAgain,
+		Pause: c.runner.PauseWriters})
 	c.openTable()
 	var setSubnet func(api.PodNetwork)
 	if cfg.Simulated == nil {

@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -175,8 +176,8 @@ func (m *model) repeatBackup(ctx context.Context, failed bool) error {
 
 func unsaved(b *api.Backup) (reasons []string) {
 	for _, v := range b.Volumes {
-		if v.Error != "" {
-			reasons = append(reasons, v.Namespace+"/"+v.Name+": "+v.Error)
+		if v.Partial() {
+			reasons = append(reasons, v.Namespace+"/"+v.Name+": "+cmp.Or(v.Error, v.Inconsistent))
 		}
 	}
 	return reasons

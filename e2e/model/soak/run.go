@@ -136,6 +136,9 @@ func (m *model) runAll(ctx context.Context) error {
 
 // finish checks the invariants of the end of a run, and logs the summary.
 func (m *model) finish(ctx context.Context) error {
+	if err := m.busyDatabaseRestores(ctx); err != nil {
+		return fmt.Errorf("I46: %w", err)
+	}
 	backup, err := m.finishBackups(ctx)
 	if err != nil {
 		return fmt.Errorf("I40: %w", err)

@@ -25,15 +25,26 @@ const (
 	clockTick = 10 * time.Millisecond
 )
 
+var errNotAgent = errors.New("only the agent runs this command")
+
 // Do calls f while the file systems that are mounted at dirs are synced and frozen. It returns an error unless they
 // were frozen for the whole call. Writes before and after the call get different timestamps.
 //
 // The limit starts once they are synced: the kernel cannot interrupt that, so giving up would not shorten the pause. It
 // is extended by the time that syncing took, because f has more to do after more writes.
 func Do(dirs []string, limit time.Duration, f func() error) error {
+	return withHelper(append([]string{limit.String()}, dirs...), f, func() {
+		for _, dir := range dirs {
+			_ = Thaw(dir) // it may not be frozen
+		}
+	})
+}
+
+// withHelper calls f while a helper process keeps something frozen. It calls thaw if that process is killed.
+func withHelper(args []string, f func() error, thaw func()) error {
 	var stderr bytes.Buffer
 	cmd := &exec.Cmd{
-		Path: "/proc/self/exe", Args: append([]string{"drover", Command, limit.String()}, dirs...),
+		Path: "/proc/self/exe", Args: append([]string{"drover", Command}, args...),
 		Stderr: &stderr, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	release, err := cmd.StdinPipe()
@@ -60,9 +71,7 @@ func Do(dirs []string, limit time.Duration, f func() error) error {
 		return err
 	}
 	if cmd.ProcessState.ExitCode() != 1 { // it was killed
-		for _, dir := range dirs {
-			_ = Thaw(dir) // it may not be frozen
-		}
+		thaw()
 	}
 	return fmt.Errorf("pause writes: %w: %s", waitErr, bytes.TrimSpace(stderr.Bytes()))
 }
@@ -117,7 +126,10 @@ func outliveCaller() {
 
 func run(args []string) error {
 	if len(args) < 2 {
-		return errors.New("only the agent runs this command")
+		return errNotAgent
+	}
+	if args[0] == cgroupsMode {
+		return runCgroups(args[1:])
 	}
 	limit, err := time.ParseDuration(args[0])
 	if err != nil {
@@ -150,14 +162,20 @@ func hold(dir string, frozen chan<- error, release <-chan struct{}) error {
 	return nil
 }
 
-// awaitCaller tells the caller when count file systems are frozen, and waits until it closes in.
-func awaitCaller(in io.Reader, out io.Writer, count int, frozen <-chan error, limit time.Duration) error {
-	start := time.Now()
-	closed, expired := make(chan error, 1), time.After(maxSync)
+// awaitClose returns a channel that receives a result when the caller has closed in, or has died.
+func awaitClose(in io.Reader) <-chan error {
+	closed := make(chan error, 1)
 	go func() { // ends with the process
 		_, err := io.Copy(io.Discard, in)
 		closed <- err
 	}()
+	return closed
+}
+
+// awaitCaller tells the caller when count file systems are frozen, and waits until it closes in.
+func awaitCaller(in io.Reader, out io.Writer, count int, frozen <-chan error, limit time.Duration) error {
+	start := time.Now()
+	closed, expired := awaitClose(in), time.After(maxSync)
 
 	for {
 		select {

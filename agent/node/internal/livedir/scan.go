@@ -43,7 +43,7 @@ func stampOf(st *unix.Stat_t) stamp {
 func (s stamp) kind() uint32 { return s.mode & unix.S_IFMT }
 
 // visitor receives the path of an entry, relative to the top directory.
-type visitor func(name string, s stamp) error
+type visitor func(name string, st *unix.Stat_t) error
 
 // scan visits a directory and all entries below it, except for sockets and mounted directories.
 func scan(ctx context.Context, dir string, visit visitor) error {
@@ -62,7 +62,7 @@ func scanDirectory(ctx context.Context, dir *os.File, name string, visit visitor
 	if err := unix.Fstat(int(dir.Fd()), &st); err != nil {
 		return err
 	}
-	if err := visit(name, stampOf(&st)); err != nil {
+	if err := visit(name, &st); err != nil {
 		return err
 	}
 
@@ -98,7 +98,7 @@ func scanEntry(ctx context.Context, parent *os.File, name string, visit visitor)
 	case st.Mode&unix.S_IFMT == unix.S_IFSOCK:
 		return nil
 	case st.Mode&unix.S_IFMT != unix.S_IFDIR:
-		return visit(name, stampOf(&st))
+		return visit(name, &st)
 	}
 
 	dir, err := openBelow(parent, path.Base(name), unix.O_DIRECTORY, unix.RESOLVE_NO_XDEV)
@@ -118,6 +118,9 @@ func openBelow(dir *os.File, name string, flags, resolve uint64) (*os.File, erro
 		Flags:   flags | unix.O_NOFOLLOW | unix.O_CLOEXEC,
 		Resolve: resolve | unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
 	})
+	if errors.Is(err, unix.ENOSYS) && name == path.Base(name) { // a scan also works before Linux 5.6
+		fd, err = unix.Openat(int(dir.Fd()), name, int(flags)|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -133,9 +136,9 @@ func replaced(err error) bool {
 // baseline is like scan, but also ensures that every write after its return changes a stamp, unless HidesWrites.
 func baseline(ctx context.Context, dir string, visit visitor) error {
 	var newest int64
-	err := scan(ctx, dir, func(name string, s stamp) error {
-		newest = max(newest, s.changed)
-		return visit(name, s)
+	err := scan(ctx, dir, func(name string, st *unix.Stat_t) error {
+		newest = max(newest, stampOf(st).changed)
+		return visit(name, st)
 	})
 	if err != nil {
 		return err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
+
+	"golang.org/x/sys/unix"
 )
 
 // Version identifies the state of a directory tree. Its size does not depend on the number of files.
@@ -31,12 +33,12 @@ func Look(ctx context.Context, dir string) (*Version, error) {
 	return v, nil
 }
 
-func (v *Version) add(name string, s stamp) error {
+func (v *Version) add(name string, st *unix.Stat_t) error {
 	type entry struct {
 		name  string
 		stamp stamp
 	}
-	v.sum += maphash.Comparable(v.seed, entry{name, s}) // the order of the entries does not matter
+	v.sum += maphash.Comparable(v.seed, entry{name, stampOf(st)}) // the order of the entries does not matter
 	return nil
 }
 

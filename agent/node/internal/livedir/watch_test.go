@@ -56,7 +56,7 @@ func TestChanged(t *testing.T) {
 		t.Run(script, func(t *testing.T) {
 			t.Parallel()
 			parent := t.TempDir()
-			sh(t, parent, "mkdir -p v/sub; echo old >outside; cd v; echo old >sub/f; mkfifo pipe; ln -s ../outside link")
+			sh(t, parent, "mkdir -p v/sub; echo old | tee outside v/sub/f; mkfifo v/pipe; ln -s ../outside v/link")
 			dir := filepath.Join(parent, "v")
 			v, err := Watch(t.Context(), dir)
 			must(t, err)

@@ -32,6 +32,9 @@ type BackupConfig struct {
 	Mounts  bool                          // the agent can mount, and may be more privileged than its tasks
 	Server  func(addr string) *api.Client // returns the client of a server's peer address
 	Changed func()                        // is called when a named volume may have been created
+
+	// Pause calls do while the writers of some volumes are paused, see runtime.Runner.PauseWriters.
+	Pause func(keys []string, limit time.Duration, do func() error) error
 }
 
 // Backups saves and restores volumes with restic. It runs one backup at a time, and one restore for each namespace.

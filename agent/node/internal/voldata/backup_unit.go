@@ -71,17 +71,45 @@ func (u *unitBackup) saveFrom(ctx context.Context, snapshots map[string]source,
 	return saved, nil
 }
 
-// saveConsistently saves the unit, and marks the directories that changed meanwhile.
+// saveConsistently saves the unit as it was at one instant. If that is not possible, it saves the unit in place, and
+// marks the directories that changed meanwhile.
 func (u *unitBackup) saveConsistently(ctx context.Context) ([]api.SavedVolume, error) {
 	versions, err := u.watch(ctx)
 	if err != nil {
 		return nil, err
 	}
-	saved, changed, err := u.saveWatched(ctx, versions)
-	for _, i := range changed {
-		saved[i].Inconsistent = "a directory has no snapshots"
+
+	// Directories that nothing is writing to need neither a copy nor a pause.
+	var inPlace []api.SavedVolume
+	changed, err := u.changed(ctx, versions)
+	if err == nil && len(changed) == 0 {
+		inPlace, changed, err = u.saveWatched(ctx, versions)
 	}
-	return saved, err
+	if err != nil || len(changed) == 0 {
+		return inPlace, err
+	}
+
+	captured, whyNot, err := u.saveCaptured(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if whyNot == nil {
+		for i, first := range inPlace {
+			captured[i].Uploaded += first.Uploaded
+		}
+		return captured, nil
+	}
+
+	if inPlace == nil { // the directories may have become quiet
+		if versions, err = u.watch(ctx); err != nil {
+			return nil, err
+		}
+		inPlace, changed, err = u.saveWatched(ctx, versions)
+	}
+	for _, i := range changed {
+		inPlace[i].Inconsistent = whyNot.Error()
+	}
+	return inPlace, err
 }
 
 // saveWatched is like saveInPlace, but also returns the positions of the directories that have changed. If there are

@@ -53,8 +53,8 @@ func markInconsistent(before, after *state.Snapshot, saved []state.BackupVolume)
 		v := &saved[i]
 		switch {
 		case v.Inconsistent != "":
-			v.Inconsistent = fmt.Sprintf("its files changed while they were read, and %s; %s", shorten(v.Inconsistent),
-				convertAdvice(v))
+			v.Inconsistent = fmt.Sprintf("its files changed while they were read, and it could not be captured at one "+
+				"instant: %s; %s", shorten(v.Inconsistent), convertAdvice(v))
 		case v.Live && mayHaveBeenUsed(before, after, v):
 			v.Inconsistent = fmt.Sprintf("it was in use, and the agent on node %s is too old to tell whether it "+
 				"changed; upgrade that node, or %s", before.Node(v.NodeID).Name, convertAdvice(v))

@@ -59,7 +59,9 @@ func TestMarkInconsistent(t *testing.T) {
 
 func TestNewestConsistentCopyStays(t *testing.T) {
 	// Each letter is a backup whose volume is consistent, inconsistent or unchecked. Those in lower case have expired.
-	for history, want := range map[string]string{"ccI": "1", "ciiI": "0", "cuI": "0", "cCI": "", "cIC": "", "cIcC": ""} {
+	for history, want := range map[string]string{
+		"ccI": "1", "ciiI": "0", "cuI": "0", "cCI": "", "cIC": "", "cIcC": "",
+	} {
 		var all, old []*state.Backup
 		for i, letter := range history {
 			v := state.BackupVolume{Repository: "r", Snapshot: fmt.Sprint(i), Live: !strings.ContainsRune("cC", letter)}

@@ -21,8 +21,8 @@ func (c chooser) preferConsistent(newest Choice) Choice {
 	if !c.names(id) {
 		c.onlyConsistent = true
 		if earlier, err := c.newest(); err == nil {
-			earlier.Warnings = append(earlier.Warnings, fmt.Sprintf("%s, so the newest consistent backup, %s, is used; "+
-				"for the newer data, add --at %s", fault, earlier.Restores[0].Backup, id))
+			earlier.Warnings = append(earlier.Warnings, fmt.Sprintf("%s, so the newest consistent backup, %s, is "+
+				"used; for the newer data, add --at %s", fault, earlier.Restores[0].Backup, id))
 			return earlier
 		}
 	}
@@ -43,8 +43,8 @@ func (c chooser) names(id string) bool {
 func warnOfUnchecked(choice Choice) Choice {
 	for _, r := range choice.Restores {
 		if r.From.Live {
-			choice.Warnings = append(choice.Warnings, fmt.Sprintf("backup %s does not record whether volume %s changed "+
-				"while it was read; check the data before you rely on it", r.Backup, r.From.Name))
+			choice.Warnings = append(choice.Warnings, fmt.Sprintf("backup %s does not record whether volume %s "+
+				"changed while it was read; check the data before you rely on it", r.Backup, r.From.Name))
 		}
 	}
 	return choice

@@ -15,8 +15,8 @@ func copies(kinds string) st.Change {
 	return func(c *st.Cluster) {
 		for i, kind := range kinds {
 			id, at := fmt.Sprint(i+1), int64(i+1)*int64(time.Second)
-			v := state.BackupVolume{Key: "data", Namespace: "default", Name: "data", NodeID: "a", Snapshot: id, Time: at,
-				Type: api.VolumeTypeCreated, Bytes: 1, Live: kind != 'c'}
+			v := state.BackupVolume{Key: "data", Namespace: "default", Name: "data", NodeID: "a", Snapshot: id,
+				Time: at, Type: api.VolumeTypeCreated, Bytes: 1, Live: kind != 'c'}
 			if kind == 'i' {
 				v.Inconsistent = "why"
 			}
