@@ -13,8 +13,7 @@
 //	I6  `drover health` exits with 0 exactly when I1 to I5 hold
 //	I7  no links, mounts, cgroups, directories, goroutines or file descriptors have leaked
 //	I40 only a fault makes a backup fail or partial; none is damaged, and the next one is complete
-//	I41 at the end, new machines restore from the last complete backup all that was acknowledged before it began
-//	I46 the backup of a busy SQLite database in a default volume is complete, and restores an intact database
+//	I41 at the end, new machines restore all that was acknowledged before a backup; I46: a busy database is intact
 //	I11 the desired number of servers are voters, and no removed machine is listed anywhere
 //	I12 login tokens work until they are revoked, and keep the expiry that was last acknowledged
 //	I25 the workload identities of running tasks work, also those that expire, and those of stopped ones do not
