@@ -35,6 +35,11 @@ type VolumeOrder struct {
 	Keep *state.DeletedVolume `json:",omitempty"`
 	// Undelete takes back the kept data whose ID is Dir, instead of creating a directory.
 	Undelete bool `json:",omitempty"`
+
+	// Measure asks for VolumeWork.Size. Orders with the same value share one measurement. With Bounded, that ends once
+	// the directory is known not to be small. Agents below level 8 would create the directory.
+	Measure uint64 `json:",omitempty"`
+	Bounded bool   `json:",omitempty"`
 }
 
 // VolumeWork is the progress of a VolumeOrder. The leader repeats the order until it is done.
@@ -54,6 +59,8 @@ type VolumeWork struct {
 	Paths *map[string]string `json:",omitempty"`
 	// Kept is set once an order with Keep has set data aside.
 	Kept *DeletedCopy `json:",omitempty"`
+
+	Size *state.DirectorySize `json:",omitempty"` // the result of Measure
 }
 
 // PathOf returns the directory of a volume in Paths, or "".

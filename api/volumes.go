@@ -14,7 +14,7 @@ import (
 
 // Values of VolumeView.Status.
 const (
-	VolumePending     = "pending"     // its node is creating it
+	VolumePending     = "pending"     // its node is creating or converting it
 	VolumeReady       = "ready"       // jobs may use it
 	VolumeMoving      = "moving"      // it is being copied to another node
 	VolumeUnavailable = "unavailable" // its node is not ready
@@ -243,7 +243,7 @@ func volumeRowRoutes() []Route {
 			Name: "volume.convert", Method: put, Path: "/v1/volume/{id}/convert",
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[VolumeUpdateRequest](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "convert an unused directory to a pool volume",
+			Doc: "convert a directory to a pool volume, which restarts the allocations that use it",
 		},
 		{
 			Name: "volume.failover", Method: put, Path: "/v1/volume/{id}/failover",

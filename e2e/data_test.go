@@ -153,7 +153,7 @@ volumes:
   data: {name: site-data, %s}
 `
 
-// composeDayTwo converts the directory of a project as the error advises, and then changes its settings.
+// composeDayTwo gives the volume of a project a capacity, and then changes its settings.
 func (n notesApp) composeDayTwo(t *testing.T) {
 	const pooled, reverts = "x-drover: {capacity: 32MiB}", "revert_data: true"
 	apply := func(env, service, volume string) []string {
@@ -162,17 +162,6 @@ func (n notesApp) composeDayTwo(t *testing.T) {
 	n.run(t, apply("", "", "")...)
 	n.write(t, "body", "first")
 
-	before := n.identity(t, n.job)
-	refusal := n.fails(t, apply("", reverts, pooled)...)
-	wantOutput(t, refusal, "drover volume convert site-data")
-	if after := n.identity(t, n.job); after != before {
-		t.Fatalf("the job has changed from %s to %s", before, after)
-	}
-	for line := range strings.Lines(refusal) {
-		if words := strings.Fields(line); len(words) > 0 && words[0] == "drover" {
-			n.run(t, words[1:]...)
-		}
-	}
 	n.run(t, apply("", reverts, pooled)...)
 	wantNotes(t, "the converted volume", n.read(t, "body"), "first")
 

@@ -15,27 +15,30 @@ func (d *drainPlanner) addLeftovers(plan *state.DrainPlan, n *state.Node, drain 
 	plan.Left = d.servicesDown(plan, n, drain)
 	plan.Remaining = slices.Clone(plan.Left)
 
-	obstacles := newVolumePlanner(d.snap, d.now).DrainObstacles(n.ID)
+	planner := newVolumePlanner(d.snap, d.now)
+	obstacles := planner.DrainObstacles(n.ID)
+	following := planner.FollowDrain(n.ID, obstacles)
 	for v := range d.snap.Volumes() {
 		hasNoData := v.Deleted || (v.Pool != nil && !v.Pool.Created && v.Dir == "")
 		if hasNoData || (v.NodeID != n.ID && !d.snap.LastImageOn(v, n.ID)) {
 			continue
 		}
 
-		left, stays := volumeLeftover(v, n, obstacles)
+		left, stays := volumeLeftover(v, n, obstacles, slices.Contains(following, v.Key()))
 		plan.Remaining = append(plan.Remaining, left)
 		if stays {
 			plan.Left = append(plan.Left, left)
 		}
 	}
 
-	local := d.localVolumes(n)
-	plan.Left, plan.Remaining = append(plan.Left, local...), append(plan.Remaining, local...)
+	plan.Left = append(plan.Left, d.localVolumes(n, following)...)
+	plan.Remaining = append(plan.Remaining, d.localVolumes(n, nil)...)
 }
 
-// volumeLeftover describes a volume on a node, and reports whether it would stay there during a drain.
-func volumeLeftover(v *state.Volume, n *state.Node,
-	obstacles map[string]string) (left state.DrainLeftover, stays bool) {
+// volumeLeftover describes a volume on a node, and reports whether it would stay there during a drain. follows is
+// set for a directory that the drain converts.
+func volumeLeftover(v *state.Volume, n *state.Node, obstacles map[string]string,
+	follows bool) (left state.DrainLeftover, stays bool) {
 	command := func(verb string) string { return suggest.Command("volume "+verb, v.Namespace, v.Name) }
 	left = state.DrainLeftover{Kind: state.LeftVolume, Namespace: v.Namespace, Name: v.Name}
 	obstacle, isStuck := obstacles[v.Key()]
@@ -46,8 +49,8 @@ func volumeLeftover(v *state.Volume, n *state.Node,
 		left.Remedy = "Export or delete them. To list them: " + command("snapshot list")
 	case v.Pool == nil && v.Copy != nil:
 		left.Why, left.Remedy = "It is still being moved.", "Wait for that: "+command("status")
-	case v.Pool == nil:
-		left.Why = "It is a directory, which the drain does not move."
+	case v.Pool == nil && !follows:
+		left.Why = "It is a directory, which a drain moves only if it is small and there is room for it."
 		left.Remedy = "Convert it, and drain the node again: " + command("convert")
 	case isStuck:
 		left.Why = "It cannot move: " + obstacle + "."
@@ -60,8 +63,8 @@ func volumeLeftover(v *state.Volume, n *state.Node,
 	return left, true
 }
 
-// localVolumes describes the named volumes and the host volumes that have data only on a node.
-func (d *drainPlanner) localVolumes(n *state.Node) (all []state.DrainLeftover) {
+// localVolumes describes the named volumes and the host volumes that have data only on a node, except for some keys.
+func (d *drainPlanner) localVolumes(n *state.Node, except []string) (all []state.DrainLeftover) {
 	add := func(o *state.VolumeOwner, why, remedy string) {
 		all = append(all, state.DrainLeftover{Kind: state.LeftVolume, Namespace: o.Namespaces()[0], Name: o.Name,
 			Why: why, Remedy: remedy})
@@ -69,10 +72,10 @@ func (d *drainPlanner) localVolumes(n *state.Node) (all []state.DrainLeftover) {
 
 	for o := range d.snap.VolumeOwners() {
 		v := d.snap.Volume(o.Key)
-		isCovered := v != nil && (v.Deleted || v.NodeID == n.ID)
+		isCovered := slices.Contains(except, o.Key) || (v != nil && (v.Deleted || v.NodeID == n.ID))
 		if slices.Contains(o.Nodes, n.ID) && !isCovered {
-			add(o, "It is a named volume, which the drain does not move.", "Make it a volume that can be moved: "+
-				suggest.Command("volume create --node "+suggest.Quote(n.Name), o.Namespaces()[0], o.Name))
+			add(o, "It is a named volume, which a drain moves only if it is small and no other node has it.",
+				"Convert it, and drain the node again: "+suggest.Command("volume convert", o.Namespaces()[0], o.Name))
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(n.HostVolumes)) {

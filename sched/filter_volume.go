@@ -42,7 +42,9 @@ func (volumeFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
 		return out
 	}
 	if h, bound := n.layout.data[spec.group.Name][n.slot-1]; bound && h.Node.ID != n.node.ID {
-		out = append(out, dataElsewhere{volume: h.Volume, node: h.Node, slot: n.slot})
+		if _, follows := followingReason(spec, h.Volume, true, n); !follows {
+			out = append(out, dataElsewhere{volume: h.Volume, node: h.Node, slot: n.slot})
+		}
 	}
 	return out
 }
@@ -60,6 +62,9 @@ func restoredElsewhere(spec *groupSpec, v *state.VolumeRequest, n *candidateNode
 
 // volumeReason returns why a node cannot provide a volume, or nil if it can.
 func volumeReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) reason {
+	if why, follows := followingReason(spec, v.SourceOf(max(0, n.slot-1)), v.Named(), n); follows {
+		return why
+	}
 	if why, pooled := poolReason(spec, v, n); pooled {
 		return why
 	}

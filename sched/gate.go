@@ -22,6 +22,7 @@ func gates() []gate {
 		{diff: gateMovedServices},
 		{diff: gateOrderedStops}, // ordered starts depend on each placement, see placeInOrder
 		{stops: gateSuccessor},
+		{diff: gateConversion, requests: gateConversionRequests},
 		{requests: gateVolumeMove},
 		{requests: gatePreparation},
 		{requests: gateRecreate},

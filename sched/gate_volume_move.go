@@ -79,14 +79,17 @@ func (p *pass) moveTarget(r *request) int {
 		if v != nil && v.Pool != nil && v.Pool.Move != nil && wanted.At == "" {
 			return p.capacity.fleet.position(v.Pool.Move.To)
 		}
+		if v != nil && v.Conversion != nil && v.Conversion.To != "" {
+			return p.capacity.fleet.position(v.Conversion.To)
+		}
 	}
 	return -1
 }
 
-// eachMovingJob calls yield with the jobs that use a volume that is moving.
+// eachMovingJob calls yield with the jobs that use a volume that is moving or being converted.
 func eachMovingJob(snap *state.Snapshot, yield func(state.JobKey)) {
 	for v := range snap.Volumes() {
-		if v.Pool == nil || v.Pool.Move == nil {
+		if moves := v.Pool != nil && v.Pool.Move != nil; !moves && v.Conversion == nil {
 			continue
 		}
 		for _, a := range snap.PrimaryUsers(v) {

@@ -32,6 +32,7 @@ const (
 	waitToRun                     // the desired version runs nowhere: not as a canary, nor to heal a slot that had it
 	waitToAdvance                 // the deployment takes no further slot
 	waitToFinish                  // the group is unchanged, and only the deployment's result waits
+	waitToConvert                 // only the slots whose directories are being converted wait
 
 	waitForCapacity     // no node is feasible
 	waitForRename       // it conflicts with a renamed allocation; becomes waitForCapacity after preemption
@@ -71,6 +72,7 @@ var waitTraits = [numWaitKinds]waitTrait{
 	waitToRun:     ofGroup,
 	waitToAdvance: ofGroup,
 	waitToFinish:  ofGroup,
+	waitToConvert: ofGroup,
 
 	waitForCapacity:     ofRequest | retryOnCapacity | blocks,
 	waitForRename:       ofRequest,

@@ -58,13 +58,13 @@ func (t *tx) checkSnapshotVolumes(old, j *Job) error {
 func (t *tx) snapshotVolumeProblem(j *Job, name string) string {
 	key := t.next.VolumeKey(j.Namespace, name, false)
 	switch v := t.next.Volume(key); {
-	case v != nil && v.Pool != nil:
+	case v != nil && v.Pool != nil, t.next.ConvertsForJob(j, name):
 		return ""
 	case v != nil && v.Remote():
 		return "is not a pool volume; remove it from the list"
 	case t.next.VolumeExists(key):
-		return fmt.Sprintf("is not a pool volume; remove it from the list, or stop its jobs and run "+
-			"`%s --capacity SIZE`", suggest.Command("volume convert", j.Namespace, name))
+		return fmt.Sprintf("is not a pool volume; remove it from the list, or run %s",
+			suggest.Inline("volume convert", j.Namespace, name))
 	}
 
 	// A volume is created only when its first allocation is placed.

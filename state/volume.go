@@ -57,6 +57,12 @@ type Volume struct {
 	Origin string `json:",omitempty"`
 	// Keep is set with Deleted if the nodes keep the data, so that the deletion can be undone. From level 8 on.
 	Keep KeptData `json:",omitzero"`
+
+	// Conversion is set while a directory becomes a pool volume, and Size is the directory's last measurement.
+	// ConversionFailed keeps the leader from trying again by itself. From level 8 on.
+	Conversion       *VolumeConversion `json:",omitempty"`
+	Size             *DirectorySize    `json:",omitempty"`
+	ConversionFailed bool              `json:",omitempty"`
 }
 
 // Type returns the VolumeType constant for the storage that backs the volume.
@@ -132,6 +138,7 @@ func volumeTable() tableSpec[Volume] {
 			command[NoteDirectoryCopy](), command[NoteUnlistedCopy](), command[AdoptDirectory](),
 			command[PutCSIVolume](), command[DeleteCSIVolume](), command[FinishCSIStep](), command[NoteCSISnapshot](),
 			command[ClaimCSIVolume](), command[AdvanceCSIClaim](), command[DetachCSIVolume](),
+			command[RequestConversion](), command[AdvanceConversion](), command[NoteDirectorySize](),
 		},
 		topic: TopicVolume, payload: func(v *Volume) EventPayload { return EventPayload{Volume: v.redacted()} },
 		eventType: volumeEventType, times: volumeTimes,

@@ -155,7 +155,8 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	name := r.SourceOf(index)
 	key := s.VolumeKey(k.Namespace, name, r.Named())
 	awaited := cmp.Or(s.requestRestoreTrouble(n, k.Namespace, key, r), s.dataTrouble(key),
-		s.pendingTrouble(key, n.ID), s.interpolatedImageTrouble(n, k, group, index, r), s.creationTrouble(n, key, r))
+		s.pendingTrouble(key, n.ID), s.interpolatedImageTrouble(n, k, group, index, r), s.creationTrouble(n, key, r),
+		s.conversionTrouble(key))
 	if conflict := cmp.Or(s.scopeConflict(n, k.Namespace, key, r), awaited); conflict != nil {
 		return conflict
 	}
@@ -166,7 +167,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 		}
 	} else if r.At != "" {
 		return &VolumeTrouble{fmt.Sprintf("volume %q is not a pool volume, so it has no snapshots", name),
-			"create it with a capacity, convert it with `drover volume convert`, or remove `at`"}
+			"convert it with `drover volume convert`, or remove `at`"}
 	}
 	if v != nil && v.Remote() {
 		return s.remoteTrouble(n, v, r, stopping)

@@ -411,6 +411,7 @@ func (t *tx) configureVolumes(old, j *Job) error {
 			}
 			t.recordOrigin(j.Namespace, &r)
 			t.configureBackup(j.Namespace, &before, &r)
+			t.convertForJob(j, g, &before, &r)
 			if err := t.configureRequest(j.Namespace, &before, &r); err != nil {
 				return fmt.Errorf("register job %q: %w", j.ID, err)
 			}

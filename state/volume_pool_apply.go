@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
@@ -27,22 +26,6 @@ func (c UpdateVolume) info() commandInfo {
 		level = feature.Backups
 	}
 	return commandInfo{kind: "UpdateVolume", level: level, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
-}
-
-// ConvertVolume turns an unused directory into a pool volume on the same node. The directory is deleted once the node
-// has reported the image, and the volume becomes a directory again if the node reports a problem.
-type ConvertVolume struct {
-	RequestID  string
-	Name       string // the volume's key
-	ID         string // see PoolVolume.ID
-	CapacityMB int64
-	Policy     VolumePolicy
-	Time       int64
-}
-
-func (c ConvertVolume) info() commandInfo {
-	return commandInfo{kind: "ConvertVolume", level: policyLevel(&c.Policy), at: c.Time, request: c.RequestID,
-		object: "volume " + c.Name}
 }
 
 // FailoverVolume makes a replica the primary of a pool volume whose primary is unavailable, at an operator's request.
@@ -144,10 +127,6 @@ func (c UpdateVolume) validate() error {
 	return validatePoolSettings(volumeError("update", c.Name), &c.CapacityMB, c.Policy)
 }
 
-func (c ConvertVolume) validate() error {
-	return validatePoolSettings(volumeError("convert", c.Name), &c.CapacityMB, &c.Policy)
-}
-
 func (t *tx) poolStep() poolvolume.Step {
 	return poolvolume.Step{Index: t.index, Time: t.now, Date: t.next.Date(t.now)}
 }
@@ -216,7 +195,7 @@ func (t *tx) initPoolVolume(v *Volume) error {
 	}
 	if len(t.next.VolumeOwner(v.Key()).Nodes) > 0 && v.Dir == "" {
 		return fmt.Errorf("containers have created a volume of this name, and a pool volume would hide its data; "+
-			"create it without a capacity and convert it, or delete it: %w", ErrConflict)
+			"convert it with `drover volume convert`, or delete it: %w", ErrConflict)
 	}
 	v.NodeID, v.Copy = v.Copy.NodeID, nil
 	v.Pool = poolvolume.New(p.ID, p.CapacityMB, p.Policy, v.NodeID, t.poolStep())
@@ -289,29 +268,6 @@ func (t *tx) updatePoolVolume(old *Volume, capacityMB int64, policy VolumePolicy
 		t.putPoolVolume(v)
 	}
 	return nil
-}
-
-func (c ConvertVolume) apply(t *tx) (any, error) {
-	fail := volumeError("convert", c.Name)
-	v, err := t.idleVolume(c.Name)
-	switch {
-	case err != nil:
-		return nil, fail(err)
-	case v.Type() != VolumeTypeCreated:
-		return nil, fail(fmt.Errorf("its type is %s, and only a directory can be converted: %w", v.Type(), ErrConflict))
-	case v.NodeID == "" || v.Copy != nil:
-		return nil, fail(fmt.Errorf("it is being created or moved; try again afterwards: %w", ErrConflict))
-	}
-	v.Pool = &PoolVolume{ID: c.ID, CapacityMB: c.CapacityMB, Policy: c.Policy}
-	v.Copy, v.Problem = &VolumeCopy{NodeID: v.NodeID}, ""
-	if err := errs.First(t.checkVolumeNode(v.NodeID), t.next.checkNoNewerCopy(v), t.initPoolVolume(v)); err != nil {
-		return nil, fail(err)
-	}
-	if err := t.checkQuotaGrowth(t.next.Volume(c.Name), v); err != nil {
-		return nil, fail(err)
-	}
-	t.putVolume(v, v.NodeID)
-	return Done{Index: t.index}, nil
 }
 
 // checkNewMember returns an error unless a node is ready and has, or can reserve, the capacity of the volumes.

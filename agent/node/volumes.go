@@ -60,8 +60,9 @@ type volumeManager struct {
 	wg  sync.WaitGroup
 }
 
-// opKey identifies the directory that an order refers to. All named volumes of a node have the same Dir.
-func opKey(o *api.VolumeOrder) string { return o.Name + "\x00" + o.Dir }
+// opKey identifies the directory or the measurement that an order refers to. All named volumes of a node have the same
+// Dir.
+func opKey(o *api.VolumeOrder) string { return fmt.Sprintf("%s\x00%s\x00%d", o.Name, o.Dir, o.Measure) }
 
 // volumeOp is a volume operation in progress.
 type volumeOp struct {
@@ -214,6 +215,11 @@ func (v *volumeManager) startOp(order *api.VolumeOrder, recorder *panics.Recorde
 		if prev != nil {
 			<-prev.done
 		}
+
+		if op.order.Measure != 0 {
+			v.measure(ctx, op)
+			return
+		}
 		v.runOp(ctx, op)
 	})
 	return op, nil
@@ -255,6 +261,25 @@ func (v *volumeManager) runOp(ctx context.Context, op *volumeOp) {
 	if path != "" {
 		op.result.Capacity = volumes.Capacity(path)
 	}
+}
+
+// measure carries out an order with Measure.
+func (v *volumeManager) measure(ctx context.Context, op *volumeOp) {
+	isEnough := func(u volumes.Usage) bool { return op.order.Bounded && !directorySize(u).Small() }
+	usage, err := v.store.Measure(ctx, op.order.Dir, isEnough)
+
+	op.mu.Lock()
+	defer op.mu.Unlock()
+	if err != nil {
+		op.result = api.VolumeWork{Problem: err.Error()}
+		return
+	}
+	op.result = api.VolumeWork{Done: true, Size: new(directorySize(usage))}
+}
+
+func directorySize(u volumes.Usage) state.DirectorySize {
+	toMB := func(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
+	return state.DirectorySize{DataMB: toMB(u.Data), LengthMB: toMB(u.Length), Files: u.Files, Dirs: u.Dirs}
 }
 
 // removeNamed removes a volume that containers have created.

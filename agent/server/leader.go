@@ -127,6 +127,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.manageServers(ctx) })
 	g.Go(func() error { return t.manageVolumes(ctx) })
 	g.Go(func() error { return t.checkVolumeDirs(ctx) })
+	g.Go(func() error { return t.measureForConversions(ctx) })
 	g.Go(func() error { return t.storePoolReports(ctx) })
 	g.Go(func() error { return t.restoreSnapshots(ctx) })
 	g.Go(func() error { return t.takeUpdateSnapshots(ctx) })

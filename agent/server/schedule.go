@@ -139,6 +139,7 @@ func (sc *scheduler) steps(ctx context.Context) []step {
 	return []step{
 		{"handle node loss", sc.nodeLoss},
 		{"launch periodic jobs", launch},
+		{"convert directories", sched.Conversions},
 		{"tend pool volumes", sc.tendPoolVolumes},
 		{"renew pods", sc.renewPods},
 		{"delete exec jobs", sc.execJobs.purge},

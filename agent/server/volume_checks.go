@@ -17,10 +17,10 @@ import (
 // dirCheckInterval is the time between two checks of all directory volumes.
 const dirCheckInterval = 15 * time.Second
 
-// checkVolumeDirs records which directory volumes have disappeared from their nodes, and which have other copies since
-// a restore, until ctx is canceled.
+// checkVolumeDirs records which directory volumes have disappeared from their nodes, which have other copies since a
+// restore, and how large they are, until ctx is canceled.
 func (t *term) checkVolumeDirs(ctx context.Context) error {
-	for {
+	for round := 0; ; round++ {
 		if err := pause.For(ctx, dirCheckInterval); err != nil {
 			return err
 		}
@@ -39,6 +39,10 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 			}
 		}
 		if err := g.Wait(); err != nil {
+			return err
+		}
+
+		if err := t.updateDirectorySizes(ctx, round%checksPerMeasurement == 0); err != nil {
 			return err
 		}
 	}

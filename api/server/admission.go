@@ -95,7 +95,8 @@ func (c *call) admit(cmd state.Command) error {
 	switch cmd.(type) {
 	case state.RegisterJob, state.ApplyJobs, state.RevertStack, state.DispatchJob, state.RunAgain, state.StartExecJob:
 		needed = admitJobs
-	case state.CreateVolume, state.MoveVolume, state.UpdateVolume, state.ConvertVolume, state.PutCSIVolume:
+	case state.CreateVolume, state.MoveVolume, state.UpdateVolume, state.ConvertVolume, state.RequestConversion,
+		state.PutCSIVolume:
 		needed = admitVolumes
 	}
 	if needed != c.rt.admission {

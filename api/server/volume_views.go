@@ -156,6 +156,8 @@ func createdView(snap *state.Snapshot, v *state.Volume) api.VolumeView {
 		view.Status = api.VolumeMoving
 	case v.Missing || n == nil || n.Status != state.NodeStatusReady:
 		view.Status = api.VolumeUnavailable
+	case v.Conversion != nil:
+		view.Status = api.VolumePending
 	}
 	return view
 }

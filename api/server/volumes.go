@@ -175,19 +175,6 @@ func setNoBackup(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Vo
 	return nil
 }
 
-// requirePool returns an error unless a volume is a pool volume. feature names what the caller wants.
-func (c *call) requirePool(e *volumeEntry, feature string) error {
-	switch {
-	case e.kind == api.VolumeTypePool:
-		return nil
-	case e.kind == api.VolumeTypeCreated:
-		return api.NewError(api.CodeConflict, "convert it with "+c.command("volume convert --capacity SIZE", c.id()),
-			"volume %s is a directory, and only pool volumes support %s", c.id(), feature)
-	}
-	return api.NewError(api.CodeConflict, "", "volume %s has the type %s, and only pool volumes support %s", c.id(),
-		e.kind, feature)
-}
-
 // configurableVolume returns the volume in the path, if the caller may change it for all namespaces that use it.
 func (c *call) configurableVolume(snap *state.Snapshot) (*volumeEntry, error) {
 	e, err := c.writableVolume(snap)
@@ -230,26 +217,6 @@ func updateVolume(c *call, req *api.VolumeUpdateRequest) (*api.WriteResponse, er
 		cmd.Policy = new(req.ApplyTo(e.row.Pool.Policy))
 	}
 	return c.commit(cmd)
-}
-
-func convertVolume(c *call, req *api.VolumeUpdateRequest) (*api.WriteResponse, error) {
-	e, err := c.writableVolume(c.s.b.State.Snapshot())
-	switch {
-	case err != nil:
-		return nil, err
-	case e.kind == api.VolumeTypeHost:
-		return nil, errConfiguredVolume(c.id())
-	case e.row == nil:
-		return nil, errNamedVolume(c.id(), "converted")
-	case req.Backup != nil:
-		return nil, api.NewError(api.CodeInvalid, "update the volume instead", "a conversion cannot change Backup")
-	case req.CapacityMB == 0 && e.row.RequestedMB() == 0 && e.kind == api.VolumeTypeCreated:
-		return nil, api.NewError(api.CodeInvalid, "add a capacity, such as --capacity 10GiB",
-			"volume %s has no capacity, which a pool volume needs", c.id())
-	}
-	return c.commit(state.ConvertVolume{RequestID: c.requestID, Name: e.owner.Key, ID: newUUID(),
-		CapacityMB: cmp.Or(req.CapacityMB, e.row.RequestedMB()), Policy: req.ApplyTo(state.VolumePolicy{}),
-		Time: c.s.b.Now()})
 }
 
 func failoverVolume(c *call, req *api.VolumeFailoverRequest) (*api.WriteResponse, error) {

@@ -2,20 +2,28 @@ package main
 
 import (
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/api"
 )
 
-func TestApplyRefusesCapacityOfDirectory(t *testing.T) {
+func TestApplyConvertsDirectoryWithCapacity(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newReleaseCluster(t)
-		h.pipe("", "volume create shop_data", 0, "")
+		req := api.VolumeCreateRequest{Name: "shop_data", Type: api.VolumeTypeCreated}
+		if _, err := h.api.CreateVolume(t.Context(), req, api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
 
-		// No service writes to the volume, so the job lists no snapshot that the cluster could refuse.
-		h.file("compose.yml", "{name: shop, services: {web: {image: app:1, volumes: ['data:/data:ro']}}, "+
+		h.file("compose.yml", "{name: shop, services: {web: {image: app:1, volumes: ['data:/data']}}, "+
 			"volumes: {data: {x-drover: {capacity: 64MiB}}}}")
-		h.pipe("", "apply -f $TMP/compose.yml", 1, "\n    drover volume convert shop_data --capacity 64MiB\n")
-		h.pipe("", "job status shop", 1, "")
+		h.pipe("", "apply -f $TMP/compose.yml --wait", 0, "")
+
+		v, _, err := h.api.Volume(t.Context(), "shop_data", api.QueryOptions{})
+		if err != nil || v.PoolMB() != 64 || v.Pool.Grows {
+			t.Errorf("the volume is %+v; error: %v", v, err)
+		}
 	})
 }
 

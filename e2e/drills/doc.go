@@ -17,7 +17,8 @@
 //
 // The "release-upgrade" drill upgrades a cluster of the latest release, rolls it back, upgrades it again and finalizes,
 // all under load. The cluster has jobs from `drover deploy`, Compose and manifests, a replicated database, backups, a
-// site behind NAT, and a paired region that stays on the release. Its time is that of the whole sequence.
+// site behind NAT, and a paired region that stays on the release. A last update converts the Compose project's
+// directory. Its time is that of the whole sequence.
 // "release-upgrade-single" has one server, so the paired region reaches none while it restarts.
 // "registry-upgrade" upgrades a cluster with private images. Its time is that of a later failover without the registry.
 //

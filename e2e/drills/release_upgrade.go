@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -45,7 +46,7 @@ func (u *releaseUpgrade) describe(name string, servers, clients int) drill {
 	house := testbed.SiteOptions{Name: "house", Kind: testbed.Home, Machines: []string{last}}
 	return drill{
 		name: name, driver: testbed.DriverContainerd, servers: servers, clients: clients,
-		released: released.Level6, ownBinaries: true, sites: []testbed.SiteOptions{house},
+		released: released.Level7, ownBinaries: true, sites: []testbed.SiteOptions{house},
 		lane: exclusiveLane, once: true, runTime: 5 * time.Minute, minAcked: 10_000,
 		config:  "region = \"eu\"\n" + postgres.AgentConfig(3072),
 		prepare: inOrder(prepareWrites, u.prepare), run: u.run, finish: u.countWrites,
@@ -61,7 +62,7 @@ func (u *releaseUpgrade) run(ctx context.Context, _ *rig, _ int) (time.Duration,
 	}
 
 	start := time.Now()
-	err := runSteps(ctx, loaded(0, "store", "pods", "web", "shop"), loaded(1, "store", "pods", "web"))
+	err := runSteps(ctx, loaded(0, "store", "pods", "web", "shop"), loaded(1, "store", "pods", "web"), u.updateCompose)
 	return time.Since(start), err
 }
 
@@ -70,9 +71,9 @@ func (u *releaseUpgrade) runStages(ctx context.Context) error {
 		name  string
 		steps []step
 	}{
-		{"release", []step{u.addRecord("released"), u.verify(6)}},
-		{"upgrade", []step{u.upgrade, u.useCLI(u.next), u.addRecord("upgraded"), u.verify(6)}},
-		{"rollback", []step{u.rollBack, u.useCLI(u.original), u.verify(6), u.restore(1)}},
+		{"release", []step{u.addRecord("released"), u.verify(7)}},
+		{"upgrade", []step{u.upgrade, u.useCLI(u.next), u.addRecord("upgraded"), u.verify(7)}},
+		{"rollback", []step{u.rollBack, u.useCLI(u.original), u.verify(7), u.restore(1)}},
 		{"second upgrade", []step{u.upgrade, u.useCLI(u.next)}},
 		{"finalize", []step{u.finalize, u.addRecord("finalized"), u.verify(state.MaxLevel), u.restore(0)}},
 		{"unchanged jobs", []step{u.submitJobs, wait(afterUpgrade)}},
@@ -266,5 +267,26 @@ func (u *releaseUpgrade) restore(index int) step {
 // applyCompose converts the unchanged Compose file again, which must not restart its service.
 func (u *releaseUpgrade) applyCompose(ctx context.Context) error {
 	return runSteps(ctx, u.command("apply", "-f", u.path("compose.yml"), "--wait"),
-		u.awaitResponses, u.verify(state.MaxLevel), u.countRestarts)
+		u.awaitResponses, u.verify(state.MaxLevel), u.countRestarts, u.expectShopVolume(api.VolumeTypeCreated))
+}
+
+// updateCompose changes the service, whose directory then becomes a pool volume with the same files.
+func (u *releaseUpgrade) updateCompose(ctx context.Context) error {
+	changed := strings.Replace(composeFile, "restart: always", "restart: always\n    environment: {EDITION: second}", 1)
+	if err := os.WriteFile(u.path("compose.yml"), []byte(changed), 0o600); err != nil {
+		return err
+	}
+
+	return runSteps(ctx, u.command("apply", "-f", u.path("compose.yml"), "--wait"),
+		u.expectShopVolume(api.VolumeTypePool), u.awaitResponses, u.verify(state.MaxLevel))
+}
+
+func (u *releaseUpgrade) expectShopVolume(volumeType string) step {
+	return func(ctx context.Context) error {
+		v, _, err := u.bed.Nodes[0].API.Volume(ctx, "shop_data", api.QueryOptions{})
+		if err == nil && v.Type != volumeType {
+			err = fmt.Errorf("the volume shop_data has the type %s, want %s: %s", v.Type, volumeType, v.Problem)
+		}
+		return err
+	}
 }

@@ -70,7 +70,6 @@ var outcomes = []outcome{
 	{command: "drover volume move uploads ", then: "drover volume list", shows: `^uploads .*\b<node>\b`},
 	{command: "drover volume move billing ", then: "drover volume list", shows: `^billing .*\b<node>\b.* 1/1`},
 	{command: "drover volume update orders ", then: "drover volume list", shows: `^orders .*pool +200`},
-	{command: "drover volume convert ", then: "drover volume list", shows: `^archive .*pool`},
 	{command: "drover volume restore shop ", then: "drover volume snapshot list shop", shows: `^before-restore-`},
 	{command: "drover volume import shop-copy ", prints: "Imported"},
 	{command: "drover ingress list", prints: `shop\.example\.com`},

@@ -10,11 +10,12 @@ import (
 
 // The commits of released versions.
 const (
-	Level2 = "dc63e9f"  // feature level 2; supports only open clusters
-	Level3 = "3c37025c" // feature level 3
-	Level4 = "2406dcca" // feature level 4
-	Level5 = "bd5e0782" // feature level 5
-	Level6 = "1b5315fa" // feature level 6
+	Level2 = "dc63e9f"   // feature level 2; supports only open clusters
+	Level3 = "3c37025c"  // feature level 3
+	Level4 = "2406dcca"  // feature level 4
+	Level5 = "bd5e0782"  // feature level 5
+	Level6 = "1b5315fa"  // feature level 6
+	Level7 = "6b5ec361a" // feature level 7
 )
 
 // All returns the commits of all released versions, oldest first.

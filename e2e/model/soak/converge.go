@@ -71,6 +71,7 @@ func (m *model) converge(ctx context.Context) error {
 	m.log("converged after %s; last violation: %.160s", time.Since(start).Round(time.Second), lastViolation)
 	m.draining = nil
 	m.volumeNodes = slices.DeleteFunc(slices.Clone(m.nodes), func(n *node) bool { return n.id != v.volume.NodeID })
+	m.volumeLeft = false
 	for j, stored := range v.jobs {
 		if isLongRunning(j) && !j.stopped {
 			j.markConverged(specOf(stored))

@@ -266,11 +266,15 @@ func nothingInProgress(_ context.Context, m *model, v *view) error {
 }
 
 // checkVolumeLocation checks that the volume is on the node that it was last moved to. In a round with faults, a move
-// may have been aborted.
+// may have been aborted, and after a drain the cluster has chosen the node.
 func (m *model) checkVolumeLocation(v *api.VolumeView) error {
 	if v.Status != api.VolumeReady || len(v.Old) > 0 {
 		return fmt.Errorf("the volume is %s: %+v", v.Status, *v.Volume)
 	}
+	if m.volumeLeft {
+		return nil
+	}
+
 	possible := m.volumeNodes
 	if !m.faulty {
 		possible = possible[len(possible)-1:]

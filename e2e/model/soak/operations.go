@@ -295,7 +295,8 @@ func drainNode(ctx context.Context, m *model, r *rand.Rand) error {
 	n := pick(r, m.nodes)
 	spec := api.DrainSpec{Deadline: time.Hour}
 	if slices.Contains(m.volumeNodes, n) {
-		// db cannot migrate away from its volume, so the deadline stops it along with any other remaining allocations.
+		// db stops while its volume is converted and moved. If no node can take them, the deadline stops it.
+		m.volumeLeft = true
 		spec.Deadline = 10 * time.Second
 		m.breaksJob = true
 		m.disrupt(n)

@@ -45,6 +45,7 @@ type model struct {
 	jobs        []*job
 	variables   map[string]map[string]string // by namespace and path
 	volumeNodes []*node                      // the volume's node at the start of the round, and each destination since
+	volumeLeft  bool                         // one of them was drained in this round, so it may be on any node
 	draining    *node
 	relay       *node // see killRelay
 	logins      []*login
@@ -249,9 +250,11 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 				putMiddlewares(ctx, c, 1, api.WriteOptions{}), m.forwardLogs(ctx, c)); err != nil {
 				return err
 			}
-			directory := api.VolumeCreateRequest{Name: volumeName, NodeID: m.volumeNodes[0].id,
+
+			// It starts as a directory, which the first replacement or drain of db converts.
+			create := api.VolumeCreateRequest{Name: volumeName, NodeID: m.volumeNodes[0].id,
 				Type: api.VolumeTypeCreated}
-			return errOf(c.CreateVolume(ctx, directory, api.WriteOptions{RequestID: "create-volume"}))
+			return errOf(c.CreateVolume(ctx, create, api.WriteOptions{RequestID: "create-volume"}))
 		})
 	})
 }

@@ -11,5 +11,7 @@
 //	fit.        A move starts if the job has no room where it failed over to.         failover.go
 //	replicas.   Missing replicas are added, and surplus ones are released afterwards. replicas.go
 //
+// Directories become pool volumes in conversion.go, and conversion_drain.go chooses those that follow a drain.
+//
 // The state machine checks every step again, so a stale decision can delay a volume but never endanger its data.
 package storage

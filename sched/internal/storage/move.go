@@ -46,11 +46,12 @@ func (p *Planner) advanceMove(u *unit) *state.ChangePoolVolumes {
 	rest := u.where(func(v *state.Volume) bool { return v.Pool.Move == nil || v.Pool.Move.To != move.To })
 	switch syncing, stopping := inPhase(state.MoveSyncing), inPhase(state.MoveStopping); {
 	case p.fault(u) != "" || target.Status != state.NodeStatusReady: // a node that is only disconnected may return
+	case u.converting():
 	case len(rest) > 0:
 		p.used[move.To] += needs(move.To, rest...)
 		return p.command(state.PoolStartMove, move.To, state.MoveFollows, rest...)
 	case len(syncing) > 0:
-		if caughtUp(syncing) && p.mayStop(u) {
+		if len(u.following) == 0 && caughtUp(syncing) && p.mayStop(u) {
 			return p.command(state.PoolFreeze, "", "", syncing...)
 		}
 	case len(stopping) > 0 && !u.any(func(v *state.Volume) bool { return len(p.snap.PrimaryUsers(v)) > 0 }):
@@ -111,7 +112,7 @@ func (p *Planner) moveObstacle(u *unit, move *state.PoolMove) string {
 	for _, v := range u.volumes {
 		m, target := v.Pool.Move, v.Pool.Member(move.To)
 		switch {
-		case !v.Pool.Created:
+		case !v.Pool.Created && v.Conversion == nil:
 			return fmt.Sprintf("volume %q of the same allocation has not been created yet", v.Name)
 		case m == nil || m.To != move.To:
 		case m.Phase == state.MoveSealing && p.reachedDate(m.Sealed+int64(sealTimeout)):
@@ -131,7 +132,7 @@ func (p *Planner) moveObstacle(u *unit, move *state.PoolMove) string {
 
 // rejections returns why a node cannot take the unit's volumes and allocations.
 func (p *Planner) rejections(u *unit, n *state.Node) []string {
-	reason := p.poolRejection(n, u.volumes...)
+	reason := p.poolRejection(n, slices.Concat(u.volumes, u.following)...)
 	switch {
 	case reason == "":
 		return p.placer.Rejections(u.residents(), u.keys(), n.ID)
@@ -233,5 +234,5 @@ func (p *Planner) DelaysDrain(n *state.Node) bool {
 			return true
 		}
 	}
-	return false
+	return p.convertsOn(n)
 }

@@ -51,6 +51,7 @@ func NewPlanner(snap *state.Snapshot, now int64, placer Placer) *Planner {
 			}
 		}
 	}
+	p.awaitDirectories()
 	return p
 }
 

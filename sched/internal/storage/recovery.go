@@ -28,12 +28,15 @@ func (i inspector) reportAwaitedData() {
 		append(i.suggestRestore(), restore, allow)...)
 }
 
-// inspectNew reports a volume whose creation keeps failing, or that lacks its first files. v may be nil.
+// inspectNew reports a volume whose creation or conversion has failed, or that lacks its first files. v may be nil.
 func (i inspector) inspectNew(v *state.Volume) {
 	switch {
 	case v == nil, v.Deleted:
 	case v.NodeID == "" && v.Copy != nil && v.Problem != "":
 		i.problem("volume cannot be created", fmt.Sprintf("Node %s reports: %s.", i.nodeName(v.Copy.NodeID), v.Problem))
+	case v.ConversionFailed && v.Pool == nil:
+		i.warn("volume was not converted", fmt.Sprintf("It remains a directory, without snapshots: %s.", v.Problem),
+			i.suggest("Try again", "convert"))
 	case v.Unfilled:
 		i.warn("volume has not been filled", "No job may use it yet. If the `drover apply` that created it was "+
 			"interrupted, run it again.")

@@ -28,6 +28,8 @@ type unit struct {
 	users   []User
 	split   bool // an allocation also needs a volume on another node
 
+	following []*state.Volume // directories that are converted to join its move, see awaitDirectories
+
 	misfits map[string][]string // cache of Planner.misfit, by node ID
 }
 
@@ -44,7 +46,7 @@ func (u *unit) where(match func(*state.Volume) bool) []*state.Volume {
 func (u *unit) moving() bool { return u.any(func(v *state.Volume) bool { return v.Pool.Move != nil }) }
 
 func (u *unit) keys() (keys []string) {
-	for _, v := range u.volumes {
+	for _, v := range slices.Concat(u.volumes, u.following) {
 		keys = append(keys, v.Key())
 	}
 	return keys
@@ -68,6 +70,20 @@ func unitsOf(snap *state.Snapshot, placer Placer) (units []*unit) {
 	if len(byKey) == 0 {
 		return nil
 	}
+	addJobs(snap, placer, byKey)
+	joinReported(snap, byKey)
+	joinIdle(snap, byKey)
+	for v := range snap.PoolVolumes() {
+		if u := byKey[v.Key()]; u.volumes[0] == v {
+			units = append(units, u)
+		}
+	}
+	slices.SortStableFunc(units, func(a, b *unit) int { return order.Prefer(a.moving(), b.moving()) })
+	return units
+}
+
+// addJobs adds the users of all jobs that are to run.
+func addJobs(snap *state.Snapshot, placer Placer, byKey map[string]*unit) {
 	for j := range snap.Jobs() {
 		if j.Stop || j.StartsRuns() {
 			continue
@@ -77,14 +93,6 @@ func unitsOf(snap *state.Snapshot, placer Placer) (units []*unit) {
 			addUsers(snap, placer, byKey, j, &j.TaskGroups[i])
 		}
 	}
-	joinReported(snap, byKey)
-	for v := range snap.PoolVolumes() {
-		if u := byKey[v.Key()]; u.volumes[0] == v {
-			units = append(units, u)
-		}
-	}
-	slices.SortStableFunc(units, func(a, b *unit) int { return order.Prefer(a.moving(), b.moving()) })
-	return units
 }
 
 // joinReported merges the unused volumes that were last written together, so that those of a stopped job stay together.

@@ -98,8 +98,10 @@ func requestWarnings(snap *state.Snapshot, j *state.Job, r *state.VolumeRequest,
 	name := r.SourceOf(0)
 	switch exists := snap.VolumeExists(snap.VolumeKey(j.Namespace, name, false)); {
 	case !r.ConfiguresPool():
+	case snap.ConvertsForJob(j, name):
+		return []string{fmt.Sprintf("%q is a directory, and its allocations stop while it is converted", name)}
 	case v != nil && v.Type() == state.VolumeTypeCreated:
-		return []string{fmt.Sprintf("%s, because %q is a plain directory; stop the job and run %s", ignored, name,
+		return []string{fmt.Sprintf("%s, because %q is a plain directory; run %s", ignored, name,
 			suggest.Inline("volume convert", j.Namespace, name))}
 	case exists && (v == nil || v.Pool == nil):
 		return []string{fmt.Sprintf("%s, because %q exists and is not a pool volume", ignored, name)}

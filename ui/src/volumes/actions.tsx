@@ -45,6 +45,7 @@ export function VolumeActions({ volume: v }: { volume: VolumeView }) {
           <VolumeSettings volume={v} />
         </DialogButton>
       )}
+      {(v.Type === "created" || v.Type === "named") && v.Status === "ready" && <Convert volume={v} />}
       {(v.Pool || v.Type === "created") && available && <Move volume={v} />}
       {v.Pool && v.Status === "unavailable" && <Failover volume={v} />}
       <Delete volume={v} />
@@ -69,6 +70,20 @@ export function TakeSnapshot({ volume: v }: { volume: VolumeView }) {
         <input class="field" value={name} onInput={(e) => setName(e.currentTarget.value)} />
       </label>
       <p>Tasks keep running. The snapshot is kept until you delete it.</p>
+    </Action>
+  );
+}
+
+function Convert({ volume: v }: { volume: VolumeView }) {
+  return (
+    <Action
+      label="Convert"
+      title={`Convert ${v.Name} to a pool volume?`}
+      command={command("convert", v)}
+      run={() => send(v, "PUT", "/convert", {})}
+    >
+      <p>It then has snapshots, can have replicas, and follows a drain.</p>
+      <p>Its allocations stop during the copy, and then start again. If the copy fails, it remains a directory.</p>
     </Action>
   );
 }

@@ -91,7 +91,7 @@ func (c Config) follow(ctx context.Context, key state.JobKey, ended chan<- state
 		if !mayNeedSnapshots(j) {
 			changed.Stop()
 			break
-		} else if due := snap.DueSnapshots(j); len(due) > 0 {
+		} else if due := snap.DueSnapshots(j); len(due) > 0 && !isConverting(snap.Volume(due[0].Volume)) {
 			err = c.attempt(ctx, snap, j, due[0])
 		} else {
 			select {
@@ -112,6 +112,9 @@ func (c Config) follow(ctx context.Context, key state.JobKey, ended chan<- state
 	}
 	return ctx.Err()
 }
+
+// isConverting reports whether a volume, which may be nil, is a directory that is about to have snapshots.
+func isConverting(v *state.Volume) bool { return v != nil && v.Conversion != nil }
 
 // attempt takes one snapshot and records the result. After a failure that will be retried, it pauses.
 func (c Config) attempt(ctx context.Context, snap *state.Snapshot, j *state.Job, u state.UpdateSnapshot) error {

@@ -178,9 +178,6 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 	if err := o.checkMounts(ctx, c); err != nil {
 		return err
 	}
-	if err := o.checkPools(ctx, c); err != nil {
-		return err
-	}
 	if err := o.buildProject(ctx, a); err != nil {
 		return err
 	}

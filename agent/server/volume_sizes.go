@@ -1,0 +1,165 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// checksPerMeasurement is how many checks of the directories pass between two measurements of each.
+	checksPerMeasurement = 4
+	// maxMeasurements limits the directories that are measured at the same time for no conversion.
+	maxMeasurements = 4
+	// conversionPollInterval is how often the leader looks for measurements that conversions wait for.
+	conversionPollInterval = 100 * time.Millisecond
+	// measurePatience is how long a conversion waits for a node that does not answer.
+	measurePatience = 30 * time.Second
+	// sizeToleranceMB is by how much a small directory must change before its new size is stored.
+	sizeToleranceMB = 64
+)
+
+// measureForConversions has nodes measure the directories whose conversions wait for that, until ctx is canceled.
+func (t *term) measureForConversions(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		started := map[string]uint64{} // the ModifyIndex of each volume when its last measurement started
+		for ctx.Err() == nil {
+			changed := t.s.store.Watch(state.KeyVolumes())
+			var poll <-chan time.Time
+			if t.startMeasurements(ctx, g, started) {
+				poll = time.After(conversionPollInterval) // the allocations and the nodes change too often to watch
+			}
+
+			select {
+			case <-ctx.Done():
+			case <-changed.C():
+			case <-poll:
+			}
+			changed.Stop()
+		}
+		return ctx.Err()
+	})
+	return g.Wait()
+}
+
+// startMeasurements starts the measurements that are due, and reports whether others wait for allocations to stop.
+func (t *term) startMeasurements(ctx context.Context, g *errgroup.Group, started map[string]uint64) (waits bool) {
+	snap := t.s.store.Snapshot()
+	for key, index := range started {
+		if v := snap.Volume(key); v == nil || v.ModifyIndex != index {
+			delete(started, key)
+		}
+	}
+
+	for v := range snap.Volumes() {
+		c, n := v.Conversion, snap.Node(v.NodeID)
+		switch {
+		case c == nil || c.Measured || c.Phase == state.ConversionCopying || n == nil || started[v.Key()] != 0:
+		case c.Phase == state.ConversionStopping && len(snap.VolumeUsers(v)) > 0:
+			waits = true
+		default:
+			started[v.Key()] = v.ModifyIndex
+			g.Go(func() error { return t.measureForConversion(ctx, v, n) })
+		}
+	}
+	return waits
+}
+
+// measureForConversion stores the size of a directory, or why there is none, unless the volume changes first.
+func (t *term) measureForConversion(ctx context.Context, v *state.Volume, n *state.Node) error {
+	note := state.NoteDirectorySize{Volume: state.VolumeRef{Key: v.Key(), ModifyIndex: v.ModifyIndex}}
+	for answered := time.Now(); ; {
+		if now := t.s.store.Snapshot().Volume(v.Key()); now == nil || now.ModifyIndex != v.ModifyIndex {
+			return nil
+		}
+
+		size, err := t.askForSize(ctx, v, n, v.Conversion.Automatic())
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case size != nil:
+			note.Size = *size
+			return t.noteSize(ctx, note)
+		case err == nil:
+			answered = time.Now()
+		case time.Since(answered) > measurePatience || errors.Is(err, errUnmeasurable):
+			note.Problem = fmt.Sprintf("node %s: %s", n.Name, err)
+			return t.noteSize(ctx, note)
+		default:
+			_ = pause.For(ctx, volumePollInterval) // the next request fails if ctx is canceled
+		}
+	}
+}
+
+// errUnmeasurable is a node's own failure to measure a directory.
+var errUnmeasurable = errors.New("cannot measure the directory")
+
+// askForSize returns the size of a directory, or nil while its node is still measuring it.
+func (t *term) askForSize(ctx context.Context, v *state.Volume, n *state.Node,
+	bounded bool) (*state.DirectorySize, error) {
+	ctx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
+	defer cancel()
+
+	order := &api.VolumeOrder{Name: v.Key(), Dir: v.Dir, Measure: v.ModifyIndex, Bounded: bounded}
+	work, err := t.s.peers.To(n.PeerAddr).TendVolume(ctx, order)
+	switch {
+	case err != nil:
+		return nil, err
+	case work.Problem != "":
+		return nil, fmt.Errorf("%w: %s", errUnmeasurable, work.Problem)
+	}
+	return work.Size, nil
+}
+
+func (t *term) noteSize(ctx context.Context, note state.NoteDirectorySize) error {
+	note.Term, note.Time = t.number, t.clock.Now()
+	if _, _, err := t.s.commit(ctx, note); err != nil {
+		return fmt.Errorf("store the size of volume %s: %w", note.Volume.Key, err)
+	}
+	return nil
+}
+
+// updateDirectorySizes keeps Volume.Size close enough to predict which directories would be converted. Unless all is
+// set, it measures only those without a size. A measurement that takes long is collected by a later call.
+func (t *term) updateDirectorySizes(ctx context.Context, all bool) error {
+	snap := t.s.store.Snapshot()
+	if snap.Level() < feature.VolumeConversion {
+		return nil
+	}
+
+	var g errgroup.Group
+	g.SetLimit(maxMeasurements)
+	for v := range snap.Volumes() {
+		isDue := v.Pool == nil && v.Conversion == nil && !v.ConversionFailed && (all || v.Size == nil)
+		if !isDue {
+			continue
+		}
+		if _, err := snap.Convertible(v.Key()); err != nil {
+			continue
+		}
+
+		g.Go(func() error {
+			size, _ := t.askForSize(ctx, v, snap.Node(v.NodeID), true) // a conversion reports the error
+			if size == nil || (v.Size != nil && !differsInEffect(*v.Size, *size)) {
+				return ctx.Err()
+			}
+			ref := state.VolumeRef{Key: v.Key(), ModifyIndex: v.ModifyIndex}
+			return t.noteSize(ctx, state.NoteDirectorySize{Volume: ref, Size: *size})
+		})
+	}
+	return g.Wait()
+}
+
+func differsInEffect(a, b state.DirectorySize) bool {
+	growth := b.MinCapacityMB() - a.MinCapacityMB()
+	return a.Small() != b.Small() || (b.Small() && max(growth, -growth) > sizeToleranceMB)
+}
