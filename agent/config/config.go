@@ -212,7 +212,7 @@ func Default() Config {
 		Server: Server{
 			RetryInterval: 30 * time.Second, RaftTimeout: 1500 * time.Millisecond, LostAfter: 5 * time.Minute,
 			EvictionHold: 15 * time.Minute, Preemption: state.DefaultPreemption(),
-			Snapshots: Snapshots{Retain: 24},
+			Snapshots: Snapshots{Interval: time.Hour, Retain: 24},
 		},
 		Client: Client{
 			NodePool: "default", MinDynamicPort: 20000, MaxDynamicPort: 32000, MaxKillTimeout: 30 * time.Second,

@@ -173,7 +173,7 @@ func serverKeys() []Key {
 			"URL of the API, as the issuer of workload identities; enables OIDC discovery; set it on all servers",
 			func(c *Config) any { return &c.Server.OIDCIssuer }},
 		{"server.snapshots.interval", "", "",
-			"time between scheduled snapshots of the cluster's state, such as \"1h\" (default 0: disabled)",
+			"time between scheduled snapshots of the cluster's state; \"0s\" turns them off (default \"1h\")",
 			func(c *Config) any { return &c.Server.Snapshots.Interval }},
 		{"server.snapshots.retain", "", "", "number of scheduled snapshots to keep (default 24)",
 			func(c *Config) any { return &c.Server.Snapshots.Retain }},

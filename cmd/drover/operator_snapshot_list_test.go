@@ -5,9 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 )
 
@@ -15,7 +13,7 @@ import (
 // `operator snapshot restore` accepts it.
 func TestScheduledSnapshotIsListedAndRestored(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		h := newStoryCluster(t, func(c *config.Config) { c.Server.Snapshots.Interval = time.Hour }).ready()
+		h := newStoryCluster(t).ready()
 		var path string
 		h.wait("a snapshot", func(ctx context.Context) error {
 			v, err := h.api.SnapshotFiles(ctx, api.AgentRef{})

@@ -27,8 +27,8 @@ func newSnapshotList(a *cli.App) *cobra.Command {
 		Long: `List the scheduled snapshots of all servers, newest first. Each server stores its own
 files. To restore one, run "drover operator snapshot restore" on that server.
 
-Set the schedule in the server's configuration:
-  server { snapshots { interval = "1h" } }`,
+A server takes one every hour and keeps 24, unless its configuration says otherwise:
+  server { snapshots { interval = "30m" } }`,
 		Example: "  drover operator snapshot list\n  drover operator snapshot list --server s1 --json",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -59,7 +59,7 @@ Set the schedule in the server's configuration:
 			}
 			empty := "No snapshots yet."
 			if !scheduled {
-				empty = "No snapshots are scheduled. Schedule them with server { snapshots { interval = \"1h\" } }."
+				empty = "Scheduled snapshots are turned off by server.snapshots.interval in the configuration."
 			}
 			return cli.PrintList(a.Out, s, cli.List[storedSnapshot]{
 				Items: rows, Response: response, Name: func(k storedSnapshot) string { return k.Path }, Empty: empty,
