@@ -38,6 +38,9 @@ func (a *Agent) restoreCluster(ctx context.Context, m *trust.Member, membership 
 	if err != nil {
 		return nil, fmt.Errorf("--restore %s: %w", membership.Restore, err)
 	}
+	if membership.Backup == nil {
+		backup = a.keepRevocations(backup, membership.Restore, m.RecoveryCode)
+	}
 	if own := a.self.ClusterID(); own != "" && own != backup.ClusterID() {
 		return nil, fmt.Errorf("--restore: %s belongs to cluster %s, but the snapshot belongs to cluster %s; use an "+
 			"empty data directory",
@@ -65,6 +68,9 @@ func (a *Agent) restoreCluster(ctx context.Context, m *trust.Member, membership 
 	if fetched := membership.Backup; fetched != nil {
 		if backup, err = backup.WithRestores(fetched.Backup, self, membership.LostNodes); err != nil {
 			return nil, fmt.Errorf("--restore %s: %w", membership.Restore, err)
+		}
+		if err := server.ImportAudit(a.cfg.DataDir, fetched.AuditLogs); err != nil { // the cluster matters more
+			a.log.Error("the restored audit log is incomplete; the backup still has it", "error", err)
 		}
 	}
 

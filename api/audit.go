@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"io"
 	"net/url"
 	"reflect"
 	"strconv"
@@ -80,6 +81,11 @@ func auditRoutes() []Route {
 			Response: reflect.TypeFor[AuditLog](), Doc: "read this server's audit records",
 		},
 		{
+			Name: "node-protocol.audit.export", Method: get, Path: "/v1/node-protocol/audit/export", Peer: PeerServer,
+			Capability: CapServer, Where: Here, Stream: true, Concurrency: 2,
+			Media: []string{"application/octet-stream"}, Doc: "export this server's audit log for a backup",
+		},
+		{
 			Name: "node-protocol.audit.report", Method: put, Path: "/v1/node-protocol/audit/report", Peer: PeerSelf,
 			Capability: CapNode, Where: AnyServer, MaxBody: 16 << 10,
 			Request: reflect.TypeFor[AuditReport](), Response: reflect.TypeFor[WriteResponse](),
@@ -96,6 +102,18 @@ func (c *Client) Audit(ctx context.Context, req AuditRequest) (*AuditLog, error)
 // AuditHere returns the audit records of the connected server only.
 func (c *Client) AuditHere(ctx context.Context, req AuditRequest) (*AuditLog, error) {
 	return callInto[AuditLog](ctx, c, apiCall{route: "node-protocol.audit", query: req.query()})
+}
+
+// ExportAuditHere writes the audit log of the connected server to w, as JSON lines that are compressed with gzip.
+func (c *Client) ExportAuditHere(ctx context.Context, w io.Writer) error {
+	res, err := c.do(ctx, apiCall{route: "node-protocol.audit.export"})
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close() // only read
+
+	_, err = io.Copy(w, res.Body)
+	return err
 }
 
 // ReportAudit records a write of root on this worker.

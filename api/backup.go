@@ -68,6 +68,7 @@ type Backup struct {
 type BackupStatus struct {
 	Configured bool
 	Disabled   bool  `json:",omitempty"` // it is no longer configured, so a former location may have backups
+	Declined   bool  `json:",omitempty"` // a user has accepted that the volumes have no backup
 	Paused     bool  // the cluster was restored, and does not write to the location
 	Last       int64 `json:",omitempty"` // time of the newest backup
 	Complete   int64 `json:",omitempty"` // time of the newest complete backup
@@ -214,7 +215,8 @@ func (c *Client) ConfigureBackups(ctx context.Context, req *BackupSettingsReques
 	return callInto[BackupStatus](ctx, c, apiCall{route: "backup.configure", body: req})
 }
 
-// DisableBackups removes the location and its credentials from the settings. It deletes no backup.
+// DisableBackups removes the location and its credentials from the settings. It deletes no backup. Volumes
+// without a backup are then no problem of the cluster's health.
 func (c *Client) DisableBackups(ctx context.Context) (*BackupStatus, error) {
 	return callInto[BackupStatus](ctx, c, apiCall{route: "backup.disable"})
 }

@@ -40,6 +40,12 @@ type BackupSettings struct {
 	MarkerPending bool `json:",omitempty"`
 	// FormerDamage has Verification.Errors of the locations that the cluster has left. From level 6 on.
 	FormerDamage map[string]map[string]string `json:",omitempty"`
+
+	// Declined is set once a user has disabled backups, and so accepted that the data has none. From level 8 on.
+	Declined bool `json:",omitempty"`
+	// Needed has the wall-clock time since which the data of each volume has needed a backup. The leader chooses the
+	// keys. From level 8 on.
+	Needed map[string]int64 `json:",omitempty"`
 }
 
 // The names under which the secrets of BackupSettings are encrypted. The credentials are JSON.
@@ -98,6 +104,9 @@ func (c SetBackupSettings) info() commandInfo {
 	level := feature.Backups
 	if s := c.Settings; len(s.Verification.Suspects) > 0 || s.MarkerPending || len(s.FormerDamage) > 0 {
 		level = feature.BackupRepair
+	}
+	if c.Settings.Declined || len(c.Settings.Needed) > 0 {
+		level = feature.BackupDefaults
 	}
 	return commandInfo{kind: "SetBackupSettings", level: level, at: c.Time, request: c.RequestID,
 		object: "the backup settings"}

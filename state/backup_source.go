@@ -44,10 +44,15 @@ func (s *Snapshot) editBackup() *tx {
 }
 
 // pauseBackups keeps a restored cluster from writing to the location, where the original may still be at work.
-// The original may also have found damage since its last verification in this state.
+// The original may also have found damage since its last verification in this state. The time that the volumes
+// may go without a backup starts again.
 func (s *Snapshot) pauseBackups() {
-	if settings := s.BackupSettings(); settings.Location != "" {
-		settings.Paused, settings.Verification.Time = true, 0
-		tableOf[BackupSettings](s).insert(&settings)
+	settings := s.BackupSettings()
+	if settings.Location == "" && len(settings.Needed) == 0 {
+		return
 	}
+
+	settings.Paused, settings.Verification.Time = settings.Location != "", 0
+	settings.Needed = nil
+	tableOf[BackupSettings](s).insert(&settings)
 }

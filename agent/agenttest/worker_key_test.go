@@ -231,6 +231,7 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.upgrade.file": {id: img.Digest, atServer: api.CodeNotFound, atWorker: no},
 
 		"node-protocol.audit.report": refused(api.AuditReport{NodeID: victim}),
+		"node-protocol.audit.export": refused(nil),
 
 		"node-protocol.audit":     refused(nil),
 		"node-protocol.webhook":   refused(nil),

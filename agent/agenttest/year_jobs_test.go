@@ -90,6 +90,7 @@ func (y *simulatedYear) createObjects() {
 	y.must(root.PutNamespace(ctx, &state.Namespace{Name: "unused"}, w))
 	y.must(root.PutVariable(ctx, "unused", map[string]string{"key": "value"}, nil, w))
 	y.must(root.CreateVolume(ctx, api.VolumeCreateRequest{Name: "unused", NodeID: y.c.Nodes[0].ID()}, w))
+	y.must(root.DisableBackups(ctx)) // virtual time cannot run restic
 	y.useToken = y.c.expiringToken(year + 2*week)
 }
 

@@ -11,5 +11,7 @@
 // the count is logged after the next successful write; the other servers' journals still hold all changes. The server
 // stops accepting writes before the disk is full; see agent.DataDir.Writable.
 //
+// Off-site backups contain an archive of each server's log, which a restore merges into the log of its server.
+//
 // A Log is safe for concurrent use.
 package audit

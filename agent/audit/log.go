@@ -48,15 +48,13 @@ type position struct {
 func Open(dir, node string, log hclog.Logger) (*Log, error) {
 	l := &Log{node: node, log: log, refusals: map[string]*refusals{}}
 	for _, j := range []struct {
-		into    **journal
-		name    string
-		maxSize int64
+		into **journal
+		name string
 	}{
-		{&l.changes, "changes", maxBytes}, {&l.notes, "notes", maxBytes},
-		{&l.refused, "refused", maxRefusedBytes}, {&l.anonymous, "anonymous", maxAnonymousBytes},
+		{&l.changes, "changes"}, {&l.notes, "notes"}, {&l.refused, "refused"}, {&l.anonymous, "anonymous"},
 	} {
 		var err error
-		if *j.into, err = openJournal(filepath.Join(dir, j.name), j.maxSize); err != nil {
+		if *j.into, err = openJournal(filepath.Join(dir, j.name), sizeLimits()[j.name]); err != nil {
 			return nil, fmt.Errorf("open the audit log: %w", errors.Join(err, l.Close()))
 		}
 	}
@@ -149,7 +147,7 @@ func (l *Log) alreadyWritten(line *api.AuditLine, seen *int) bool {
 		return true
 	case line.Index < w.index && line.Time.Equal(l.later[line.Index]):
 		return true
-	case line.Index == w.index && *seen < w.lines:
+	case line.Index == w.index && *seen < w.lines && !line.Time.After(w.time): // a restored cluster reuses indexes
 		*seen++
 		return true
 	case line.Index == w.index:

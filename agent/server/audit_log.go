@@ -3,11 +3,13 @@ package server
 import (
 	"context"
 	"io"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/drover-io/drover/agent/audit"
+	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/internal/panics"
@@ -48,12 +50,32 @@ func (s *Server) ReadAudit(ctx context.Context, req api.AuditRequest, all bool) 
 				unreachable = append(unreachable, id)
 				return
 			}
-			lines = append(lines, remote.Lines...)
+			lines = audit.Union(lines, remote.Lines)
 		})
 	}
 	wg.Wait()
 	slices.Sort(unreachable)
 	return &api.AuditLog{Lines: audit.Merge(req.Tail, lines), Silent: unreachable, Date: s.Date().UnixNano()}, nil
+}
+
+// ExportAudit writes this server's audit log for a backup.
+func (s *Server) ExportAudit(w io.Writer) error { return s.auditLog.Export(w) }
+
+// auditLogs returns the audit logs of the voters, by their IDs.
+func (s *Server) auditLogs() map[string]offsite.AuditLog {
+	logs := map[string]offsite.AuditLog{}
+	for id, addr := range s.voters() {
+		logs[id] = offsite.AuditLog{Export: s.peers.Server(addr).ExportAuditHere}
+	}
+
+	local := func(_ context.Context, w io.Writer) error { return s.ExportAudit(w) }
+	logs[s.cfg.NodeID] = offsite.AuditLog{Local: true, Export: local}
+	return logs
+}
+
+// ImportAudit merges the audit logs of a backup into that of a server which has not been opened.
+func ImportAudit(dataDir string, archives [][]byte) error {
+	return audit.Import(filepath.Join(dataDir, "audit"), archives...)
 }
 
 // withAuditSync wraps a snapshot writer to sync the audit log first, because the Raft entries that it derives from may

@@ -152,7 +152,7 @@ func (s *Server) overview(
 	}
 	out.Warnings = append(out.Warnings, imageprune.Warnings(snap)...)
 	out.Warnings = append(out.Warnings, imagebackup.LostWarnings(snap)...)
-	out.Warnings = append(out.Warnings, offsite.Warnings(snap, visible)...)
+	out.Warnings = append(out.Warnings, offsite.Warnings(snap, visible, s.Date())...)
 	out.Warnings = append(out.Warnings, s.versionWarnings(snap)...)
 	return out
 }

@@ -23,7 +23,7 @@ func (t *term) newOffsite() *offsite.Service {
 	return offsite.New(offsite.Config{
 		Store: s.store, Term: t.number, Now: t.clock.Now, Clock: t.date, Seal: t.encryptKey,
 		Peer: s.peers.To, Gateway: s.cfg.PeerAddr, Dir: s.path(offsiteDir), FencingDelay: offsite.FencingDelay,
-		Conditions: s.conditions, Orphans: s.orphans, Log: t.log.Named("backup"),
+		Conditions: s.conditions, Orphans: s.orphans, AuditLogs: s.auditLogs, Log: t.log.Named("backup"),
 		Failed: func(operation string) { s.counters.offsiteFailures.WithLabelValues(operation).Inc() },
 		Commit: func(ctx context.Context, cmd state.Command) error {
 			_, _, err := s.commit(ctx, cmd)

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"io"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -23,6 +24,7 @@ func auditHandlers() handlers {
 		"audit.read":          respond(func(c *call) (*api.AuditLog, error) { return c.readAudit(true) }),
 		"node-protocol.audit": respond(func(c *call) (*api.AuditLog, error) { return c.readAudit(false) }),
 
+		"node-protocol.audit.export": exportAudit,
 		"node-protocol.audit.report": withPeerBody(recordReport),
 	}
 }
@@ -41,6 +43,23 @@ func (c *call) readAudit(all bool) (*api.AuditLog, error) {
 	}
 	req.Tail = cmp.Or(req.Tail, api.MaxAuditLines)
 	return c.s.b.Audit.ReadAudit(c.ctx, req, all)
+}
+
+// auditExporter is an Audit that can be backed up.
+type auditExporter interface{ ExportAudit(w io.Writer) error }
+
+func exportAudit(c *call) error {
+	if err := c.requireServer(); err != nil {
+		return err
+	}
+	log, ok := c.s.b.Audit.(auditExporter)
+	if !ok {
+		return api.NewError(api.CodeConflict, "", "this server cannot export its audit log")
+	}
+
+	c.w.Header().Set("Content-Type", "application/octet-stream")
+	c.setHeaders(c.w.Header())
+	return log.ExportAudit(c.w)
 }
 
 // audit records an action of the caller that is not in the Raft log, or a denied request if denied is not nil. Workers

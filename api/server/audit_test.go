@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"io"
 	"sync"
 	"testing"
 	"time"
@@ -22,6 +23,11 @@ func (a *auditFake) Note(line api.AuditLine) {
 	a.lines = append(a.lines, line)
 }
 
+func (a *auditFake) ExportAudit(w io.Writer) error {
+	_, err := io.WriteString(w, "archive")
+	return err
+}
+
 func (a *auditFake) ReadAudit(_ context.Context, req api.AuditRequest, all bool) (*api.AuditLog, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -34,8 +40,9 @@ func (a *auditFake) ReadAudit(_ context.Context, req api.AuditRequest, all bool)
 // Audit returns the fixtures of the audit log routes.
 func (fixtureSets) Audit() map[string]fixture {
 	return map[string]fixture{
-		"audit.read":          {query: "actor=alice&since=1h&tail=10"},
-		"node-protocol.audit": {as: "s2"},
+		"audit.read":                 {query: "actor=alice&since=1h&tail=10"},
+		"node-protocol.audit":        {as: "s2"},
+		"node-protocol.audit.export": {as: "s2"},
 		"node-protocol.audit.report": {as: "n1", body: func(*matrix) any {
 			return api.AuditReport{NodeID: "n1", Action: "alloc.signal"}
 		}},

@@ -50,6 +50,6 @@ test("backups are configured, taken, verified, restored and disabled", async (t)
 
   await press("Disable");
   await press("Disable", dialog);
-  await page.getByText("Backups are not configured").waitFor();
+  await page.getByText("Backups are disabled").waitFor();
   assert.deepEqual(browserErrors, []);
 });

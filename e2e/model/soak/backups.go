@@ -281,7 +281,8 @@ func (m *model) backupRestores(ctx context.Context, b *api.Backup) error {
 		return date > b.Finished+int64(dateTolerance)
 	})
 	variables := ackedBefore(m.backups.variables, b)
-	if err := errors.Join(m.variablesAreRestored(ctx, variables), m.volumesAreRestored(ctx)); err != nil {
+	if err := errors.Join(m.variablesAreRestored(ctx, variables), m.volumesAreRestored(ctx),
+		m.auditIsRestored(ctx, variables)); err != nil {
 		return err
 	}
 
@@ -290,6 +291,22 @@ func (m *model) backupRestores(ctx context.Context, b *api.Backup) error {
 	m.log("SUMMARY %d of %d backups were partial; %s restored %d records, %d entries of the ledger and %d variables",
 		len(m.backups.partial), total, b.ID, len(m.records), len(m.ledger.entries), len(variables))
 	return nil
+}
+
+// auditIsRestored checks that the audit log has the write of the last variable that the backup has.
+func (m *model) auditIsRestored(ctx context.Context, variables []entry) error {
+	if len(variables) == 0 {
+		return nil
+	}
+
+	want := "variable " + api.DefaultNamespace + "/" + variables[len(variables)-1].name
+	return m.eventually(ctx, func() error {
+		log, err := m.cluster.API(m.nextNode()).Audit(ctx, api.AuditRequest{})
+		if err == nil && !slices.ContainsFunc(log.Lines, func(l api.AuditLine) bool { return l.Object == want }) {
+			return fmt.Errorf("the restored audit log lacks the write of %s", want)
+		}
+		return err
+	})
 }
 
 // rebuildCluster replaces all machines with empty ones at other addresses, and restores a backup on them.

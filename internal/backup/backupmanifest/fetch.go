@@ -29,6 +29,11 @@ type Fetched struct {
 	Backup  *state.Backup
 	Earlier []*state.Backup // the backups in State that have not expired
 	State   *state.Snapshot // unsealed
+
+	// Even the restore of an older backup takes the revocations and the audit logs from the newest readable one.
+	AccessAsOf int64    // the time of that backup
+	AuditLogs  [][]byte // an archive for each server
+	Skipped    []error  // the revocations and audit logs that are damaged
 }
 
 // Fetch reads the newest backup that started no later than at, or the newest of all for the zero time. It writes
@@ -84,17 +89,20 @@ func (f *Fetched) fetch(ctx context.Context, s store.Store, at time.Time) error 
 	if err != nil {
 		return errors.Join(found.unopened, err)
 	}
-	err = f.with(ctx, s, chosen.repository, func(ctx context.Context, r *restic.Repository) error {
-		return f.read(ctx, r, chosen.Snapshot)
+	var m *Manifest
+	err = f.with(ctx, s, chosen.repository, func(ctx context.Context, r *restic.Repository) (err error) {
+		m, f.State, err = readUnsealed(ctx, r, chosen.Snapshot)
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("read backup %s: %w; --at selects an earlier one", chosen.ID, err)
 	}
 
+	f.Backup = m.Row(m.Backup.Writer)
 	f.Earlier = slices.DeleteFunc(f.State.Backups(), func(b *state.Backup) bool {
 		return !slices.Contains(found.snapshots, b.Snapshot)
 	})
-	return nil
+	return f.readLatest(ctx, s, chosen, m, laterEntries(found.entries, chosen, marker.Writer, f.Earlier))
 }
 
 // listing is the content of all repositories of a cluster.
@@ -169,7 +177,7 @@ func choose(entries []Entry, at time.Time, incomplete bool) (Entry, error) {
 		entries[0].ID)
 }
 
-func (f *Fetched) read(ctx context.Context, r *restic.Repository, snapshot string) (err error) {
+func readUnsealed(ctx context.Context, r *restic.Repository, snapshot string) (*Manifest, *state.Snapshot, error) {
 	var m *Manifest
 	var sealed *state.Snapshot
 	both, ctx := errgroup.WithContext(ctx)
@@ -182,10 +190,9 @@ func (f *Fetched) read(ctx context.Context, r *restic.Repository, snapshot strin
 		return err
 	})
 	if err := both.Wait(); err != nil {
-		return err
+		return nil, nil, err
 	}
 
-	f.Backup = m.Row(m.Backup.Writer)
-	f.State, err = sealed.Unsealed(m.RecoveryCode)
-	return err
+	unsealed, err := sealed.Unsealed(m.RecoveryCode)
+	return m, unsealed, err
 }

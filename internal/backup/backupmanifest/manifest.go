@@ -39,6 +39,7 @@ type Manifest struct {
 	Passwords    map[string]string // by repository
 	RecoveryCode string            // opens the state of this backup, even after a rotation
 	Fenced       bool              `json:",omitempty"` // as in store.Marker
+	AuditLogs    []string          `json:",omitempty"` // names of the files with the servers' audit logs; set by Write
 }
 
 // Row returns the backup as a cluster with a writer ID lists it. In its own history, only fenced writers are named.
@@ -60,9 +61,14 @@ type Entry struct {
 	repository string // set by Fetch
 }
 
-// Write saves a manifest with the state that writeState produces, and returns the ID of the snapshot.
-func Write(ctx context.Context, r *restic.Repository, m Manifest, writeState func(io.Writer) error) (string, error) {
-	m.Format, m.Backup.Snapshot = format, ""
+// Write saves a manifest with the state that writeState produces, and returns the ID of the snapshot. auditLogs are
+// paths on the file system of r.TempDir, from which it removes them.
+func Write(ctx context.Context, r *restic.Repository, m Manifest, writeState func(io.Writer) error,
+	auditLogs ...string) (string, error) {
+	m.Format, m.Backup.Snapshot, m.AuditLogs = format, "", nil
+	for _, path := range auditLogs {
+		m.AuditLogs = append(m.AuditLogs, filepath.Base(path))
+	}
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return "", err
@@ -79,6 +85,11 @@ func Write(ctx context.Context, r *restic.Repository, m Manifest, writeState fun
 	}
 	if err := atomicfile.WriteFunc(filepath.Join(dir, stateFile), atomicfile.Options{}, writeState); err != nil {
 		return "", fmt.Errorf("save the state: %w", err)
+	}
+	for _, path := range auditLogs {
+		if err := os.Rename(path, filepath.Join(dir, filepath.Base(path))); err != nil {
+			return "", fmt.Errorf("save the audit log: %w", err)
+		}
 	}
 
 	started := time.Unix(0, m.Backup.Time).UTC().Format(time.RFC3339Nano)

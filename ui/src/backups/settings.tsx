@@ -27,6 +27,18 @@ export const change = (method: string, path: string, body?: object) =>
 const interval = (ns: number) => (ns % hour ? `${ns / minute}m` : `${ns / hour}h`);
 const schedule = (ns: number) => (ns ? `every ${interval(ns)}` : "on request");
 
+export const Disable = ({ configured }: { configured?: boolean }) => (
+  <Action
+    label="Disable"
+    title={configured ? "Stop taking backups?" : "Run without backups?"}
+    command="drover backup disable"
+    run={() => change("DELETE", settingsPath)}
+  >
+    {configured && "The cluster removes the location and its credentials. The backups there remain, and no longer expire. "}
+    Volumes without a backup are no longer reported as a problem.
+  </Action>
+);
+
 export function SettingsPanel({ settings }: { settings: BackupSettings }) {
   const keep = settings.Retention;
   return (
@@ -49,14 +61,7 @@ export function SettingsPanel({ settings }: { settings: BackupSettings }) {
           <DialogButton label="Change" title="Change the backup settings">
             <SettingsForm current={settings} />
           </DialogButton>
-          <Action
-            label="Disable"
-            title="Stop taking backups?"
-            command="drover backup disable"
-            run={() => change("DELETE", settingsPath)}
-          >
-            The cluster removes the location and its credentials. The backups there remain, and no longer expire.
-          </Action>
+          <Disable configured />
         </div>
       )}
     </Panel>

@@ -2,7 +2,7 @@
 import { ApiError, query, request } from "../api";
 import { RestoreForm, RestoresPanel } from "../backups/restore";
 import { Rows, VolumeName } from "../backups/rows";
-import { change, SettingsForm, SettingsPanel } from "../backups/settings";
+import { change, Disable, SettingsForm, SettingsPanel } from "../backups/settings";
 import { Ago, ErrorPanel, Panel, Summary } from "../components/common";
 import { Action } from "../components/dialog";
 import { Status } from "../components/icons";
@@ -28,21 +28,22 @@ export function BackupsPage() {
         <p>Encrypted off-site copies of the state, the volumes and the imported images</p>
       </div>
       {!data && error && <ErrorPanel error={error.code === "no_route" ? needsUpgrade : error} />}
-      {data && (data.Configured ? <Configured status={data} /> : <NotConfigured />)}
+      {data && (data.Configured ? <Configured status={data} /> : <NotConfigured declined={!!data.Declined} />)}
     </>
   );
 }
 
-function NotConfigured() {
+function NotConfigured({ declined }: { declined: boolean }) {
   return (
     <div class="panel empty">
-      <b>Backups are not configured</b>
+      <b>{declined ? "Backups are disabled" : "Backups are not configured"}</b>
       With a bucket and the recovery code, you can rebuild this cluster on empty machines.
       {useCan("acl:write") ? (
         <div class="buttons">
           <DialogButton label="Configure backups" primary>
             <SettingsForm />
           </DialogButton>
+          {!declined && <Disable />}
         </div>
       ) : (
         " Configuring them requires a management token."

@@ -59,11 +59,7 @@ func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Ba
 	if err := s.confirm(ctx, l, b); err != nil {
 		return nil, err
 	}
-	if err := l.checkMarker(ctx); err != nil { // another cluster may have taken over in the meantime
-		return nil, err
-	}
-	b.Finished = s.cfg.Clock().UnixNano()
-	if b.Snapshot, err = l.writeManifest(ctx, snap, b); err != nil {
+	if b.Snapshot, err = s.complete(ctx, l, snap, b); err != nil {
 		return nil, err
 	}
 
@@ -248,7 +244,8 @@ func (s *Service) countBytes(u unit) func(api.NodeBackupProgress) {
 }
 
 // writeManifest completes a backup and returns its snapshot.
-func (l *location) writeManifest(ctx context.Context, snap *state.Snapshot, b *state.Backup) (id string, err error) {
+func (l *location) writeManifest(ctx context.Context, snap *state.Snapshot, b *state.Backup,
+	auditLogs ...string) (id string, err error) {
 	m := backupmanifest.Manifest{
 		Fenced:    snap.Level() >= feature.BackupWriters,
 		ClusterID: l.clusterID, Backup: *b, Passwords: map[string]string{}, RecoveryCode: snap.RecoveryCode(),
@@ -259,7 +256,7 @@ func (l *location) writeManifest(ctx context.Context, snap *state.Snapshot, b *s
 
 	repository := backupmanifest.RepositoryOf(b)
 	err = l.with(ctx, repository, rest.Append, func(ctx context.Context, r *restic.Repository) (err error) {
-		id, err = backupmanifest.Write(ctx, r, m, snap.Backup)
+		id, err = backupmanifest.Write(ctx, r, m, snap.Backup, auditLogs...)
 		return err
 	})
 	return id, err

@@ -44,6 +44,7 @@ type testCluster struct {
 	reject    func(state.Command) bool           // the leader dies before it commits the command
 	onSave    func(*api.NodeBackupRequest) error // runs on the node
 	afterSave func()
+	auditLogs map[string]AuditLog
 }
 
 func newTestCluster(t *testing.T, id string) *testCluster {
@@ -56,10 +57,11 @@ func newTestCluster(t *testing.T, id string) *testCluster {
 	c.Service = New(Config{
 		Store: state.NewStore(), Term: 1, Commit: c.commit, Dir: t.TempDir(),
 		Log: hclog.NewNullLogger(), Conditions: new(condition.Set), Failed: func(string) {},
-		Orphans: func(*state.Snapshot) []api.OrphanedImage { return nil },
-		Now:     func() int64 { return 1 + c.elapsed.Load() },
-		Clock:   func() time.Time { return noon.Add(time.Duration(c.elapsed.Load())) },
-		Peer:    func(string) *api.Client { return client },
+		Orphans:   func(*state.Snapshot) []api.OrphanedImage { return nil },
+		AuditLogs: func() map[string]AuditLog { return c.auditLogs },
+		Now:       func() int64 { return 1 + c.elapsed.Load() },
+		Clock:     func() time.Time { return noon.Add(time.Duration(c.elapsed.Load())) },
+		Peer:      func(string) *api.Client { return client },
 		Seal: func(_ context.Context, name string, secret []byte) (state.SealedKey, error) {
 			key := c.snap().NewestDataKey()
 			sealed, err := trust.Seal(key.Key, name, secret)
@@ -178,7 +180,7 @@ func (c *testCluster) wantHealth(texts ...string) {
 		got = append(got, raised.Message)
 	}
 	all := func(string) bool { return true }
-	for _, p := range append(Problems(c.snap(), all, c.cfg.Clock()), Warnings(c.snap(), all)...) {
+	for _, p := range append(Problems(c.snap(), all, c.cfg.Clock()), Warnings(c.snap(), all, c.cfg.Clock())...) {
 		got = append(got, fmt.Sprint(p.What, ": ", p.Why))
 	}
 

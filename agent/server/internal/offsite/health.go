@@ -27,7 +27,7 @@ func clusterProblem(id, what, why, advice, verb string) state.Problem {
 // Problems returns the problems of the backups that follow from the state. now is the wall-clock time.
 func Problems(snap *state.Snapshot, visible func(namespace string) bool, now time.Time) []state.Problem {
 	settings := snap.BackupSettings()
-	all := damageProblems(snap, visible)
+	all := append(damageProblems(snap, visible), unsavedProblems(snap, visible, now)...)
 	if !writes(settings) {
 		return all
 	}
@@ -204,12 +204,13 @@ func resticProblems(snap *state.Snapshot) (all []state.Problem) {
 }
 
 // Warnings returns the warnings about backups.
-func Warnings(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
-	return append(coverageWarnings(snap, visible), damageWarnings(snap, visible)...)
+func Warnings(snap *state.Snapshot, visible func(namespace string) bool, now time.Time) []state.Problem {
+	return append(coverageWarnings(snap, visible, now), damageWarnings(snap, visible)...)
 }
 
-// coverageWarnings warns if backups are paused, or if visible volumes have no backup and none is scheduled.
-func coverageWarnings(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
+// coverageWarnings warns if backups are paused, or if visible volumes have no backup and none is scheduled. After a
+// day, unsavedProblems replaces the latter.
+func coverageWarnings(snap *state.Snapshot, visible func(namespace string) bool, now time.Time) []state.Problem {
 	if snap.Passive() { // it has its own warning
 		return nil
 	}
@@ -222,7 +223,10 @@ func coverageWarnings(snap *state.Snapshot, visible func(namespace string) bool)
 	}
 
 	scheduled := settings.Location != "" && settings.Every > 0
-	if scheduled || snap.Level() < feature.Backups {
+	if scheduled || settings.Declined || snap.Level() < feature.Backups {
+		return nil
+	}
+	if overdue, _ := overdueData(snap, visible, now); len(overdue) > 0 {
 		return nil
 	}
 

@@ -57,6 +57,7 @@ func (s *Service) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-tick.C:
 			tick.Reset(pause.Align(checkInterval))
+			s.noteData(ctx)
 			s.step(ctx)
 		case reply := <-s.creates:
 			b, err := s.backUp(ctx, true)

@@ -24,7 +24,18 @@ type source struct {
 type unit []source
 
 // units returns the volumes that a backup must contain.
-func units(snap *state.Snapshot) (all []unit) {
+func units(snap *state.Snapshot) []unit {
+	all := unlabeledUnits(snap)
+	if snap.Level() >= feature.BackupContents {
+		labelUnits(snap, all)
+	}
+	if snap.Level() >= feature.ConsistentBackups {
+		all = joinUnits(snap, all)
+	}
+	return all
+}
+
+func unlabeledUnits(snap *state.Snapshot) (all []unit) {
 	seen := map[string]bool{}
 	for v := range snap.Volumes() {
 		if v.Deleted || v.Remote() || seen[v.Key()] {
@@ -46,15 +57,7 @@ func units(snap *state.Snapshot) (all []unit) {
 			all = append(all, u)
 		}
 	}
-	all = append(all, namedUnits(snap)...)
-
-	if snap.Level() >= feature.BackupContents {
-		labelUnits(snap, all)
-	}
-	if snap.Level() >= feature.ConsistentBackups {
-		all = joinUnits(snap, all)
-	}
-	return all
+	return append(all, namedUnits(snap)...)
 }
 
 // labelUnits records which volumes are written together, for a restore after their job has been purged.

@@ -44,7 +44,9 @@ func TestRepeatedEntryHasItsCurrentUnit(t *testing.T) {
 }
 
 func TestPassiveClusterHasNoSecondWarning(t *testing.T) {
-	warnings := func(c *st.Cluster) int { return len(Warnings(c.Snapshot(), func(string) bool { return true })) }
+	warnings := func(c *st.Cluster) int {
+		return len(Warnings(c.Snapshot(), func(string) bool { return true }, noon))
+	}
 	st.Check(t, st.Row(&state.BackupSettings{Location: "/backups", Paused: true}), warnings,
 		st.Cases[int]{1: {"active": nil}, 0: {"passive": st.Passive}})
 }

@@ -29,6 +29,7 @@ type Config struct {
 
 	Conditions *condition.Set
 	Orphans    func(*state.Snapshot) []api.OrphanedImage // lists the pool images that belong to no volume
+	AuditLogs  func() map[string]AuditLog                // by server ID
 
 	FencingDelay time.Duration // how long a deletion may take effect after it was allowed
 }
@@ -42,6 +43,7 @@ type Service struct {
 	fence   fence
 
 	comparisons comparisons
+	notedAt     int64 // cluster time of the last noteData; owned by Run
 
 	changing sync.Mutex // held from reading the settings to committing them
 	creates  chan chan outcome[*state.Backup]

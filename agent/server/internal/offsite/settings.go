@@ -64,20 +64,28 @@ func leave(s *state.BackupSettings, to string, level int) {
 	if s.Paused { // a restored cluster has the ID of the original's writer, and must not return as that writer
 		s.Writer = backupmanifest.Successor(s.Writer)
 	}
+	if s.Location != "" { // its backups are no longer listed, so the next location gets time for its first
+		s.Needed = nil
+	}
 	s.Location, s.Region, s.CACert = "", "", ""
 	s.Credentials = state.SealedKey{}
 	s.Paused, s.MarkerPending, s.PrunedAt = false, false, 0
 	s.Verification.Time, s.Verification.Part = 0, 0
 }
 
-// Disable removes the location and its credentials from the settings.
+// Disable removes the location and its credentials from the settings, and records that the data needs no backup.
 func (s *Service) Disable(ctx context.Context) error {
-	if s.cfg.Store.Snapshot().BackupSettings().Location == "" {
+	snap := s.cfg.Store.Snapshot()
+	canDecline := snap.Level() >= feature.BackupDefaults
+	if settings := snap.BackupSettings(); settings.Location == "" && (settings.Declined || !canDecline) {
 		return nil
 	}
 
 	err := s.change(ctx, func(next *state.BackupSettings) error {
-		leave(next, "", s.cfg.Store.Snapshot().Level())
+		if next.Location != "" {
+			leave(next, "", s.cfg.Store.Snapshot().Level())
+		}
+		next.Declined, next.Needed = canDecline, nil
 		return nil
 	})
 	if err == nil {
@@ -157,6 +165,7 @@ func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, give
 		}
 		next.Location, next.Region, next.CACert = parsed.String(), wanted.Region, wanted.CACert
 		next.Every, next.Retention, next.UploadLimit = wanted.Every, wanted.Retention, wanted.UploadLimit
+		next.Declined = false
 
 		if l, err = s.openWith(s.cfg.Store.Snapshot(), *next, given); err != nil {
 			return err

@@ -101,7 +101,7 @@ func (w Viewer) Status(snap *state.Snapshot, volumes []Volume) *api.BackupStatus
 	settings := snap.BackupSettings()
 	out := &api.BackupStatus{Configured: settings.Location != "", Volumes: w.volumes(snap, volumes)}
 	if !out.Configured {
-		out.Disabled = settings.Writer != ""
+		out.Disabled, out.Declined = settings.Writer != "", settings.Declined
 		return out
 	}
 

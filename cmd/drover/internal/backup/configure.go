@@ -156,9 +156,12 @@ func newDisable(a *cli.App) *cobra.Command {
 	done := func(*api.BackupStatus) string { return "Disabled backups. No backup was deleted." }
 	return withChange(a, (*api.Client).DisableBackups, done, &cobra.Command{
 		Use:   "disable",
-		Short: "Stop taking backups",
+		Short: "Stop taking backups, or accept having none",
 		Long: `Remove the location and its credentials from the cluster. The backups at the location
-remain, and no longer expire.`,
+remain, and no longer expire.
+
+This also accepts that the volumes have no backup, so "drover health" stops reporting
+them until you configure a location.`,
 		Example:    "  drover backup disable",
 		SuggestFor: []string{"stop", "pause"},
 	})

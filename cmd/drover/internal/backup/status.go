@@ -51,10 +51,13 @@ type report struct {
 
 func (r report) print(w io.Writer, now time.Time) (err error) {
 	lines := restoreNotes(r.Restores)
-	if r.Configured {
+	switch {
+	case r.Configured:
 		err = errs.First(cli.WriteKeyValues(w, statusFields(r.BackupStatus, now)...), printVolumes(w, r.Volumes, now))
 		lines = append(notes(r.BackupStatus), lines...)
-	} else {
+	case r.Declined:
+		_, err = fmt.Fprintln(w, "Backups are disabled. To enable them, set a location with `drover backup configure`.")
+	default:
 		_, err = fmt.Fprintln(w, "Backups are not configured. Set a location with `drover backup configure`.")
 	}
 

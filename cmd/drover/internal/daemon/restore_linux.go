@@ -23,6 +23,8 @@ const passiveNote = "The restored cluster takes no backups until you run `drover
 	"Unless this machine was one of its servers, it is also passive until then: surviving nodes cannot\n" +
 	"reconnect, and it sends no alerts, launches no periodic jobs and renews no certificates.\n\n"
 
+const scheduledNote = "If this machine has a newer scheduled snapshot, its revocations are applied too.\n"
+
 // membership returns how the agent starts. It reads a backup first, so that wrong input changes nothing on the machine.
 func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Membership, error) {
 	m := &agent.Membership{Restore: f.from, RecoveryCode: f.code(), LostNodes: f.lostNodes}
@@ -60,6 +62,7 @@ func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Member
 			"needs an invitation.")
 	}
 	describeRestore(a.Out, m.Backup.Backup, f.lostNodes)
+	describeAccess(a.Out, m.Backup)
 	return m, nil
 }
 
@@ -122,7 +125,18 @@ func describeRestore(w io.Writer, b *state.Backup, lostNodes bool) {
 		fmt.Fprintln(w, "Volumes wait for their nodes. If those are lost, join the new machines and run "+
 			"`drover backup restore --lost-nodes`.")
 	}
-	fmt.Fprint(w, passiveNote, RevokedTokensWarning(b.Time))
+	fmt.Fprint(w, passiveNote)
+}
+
+// describeAccess says up to when the restore knows of revocations.
+func describeAccess(w io.Writer, f *backupmanifest.Fetched) {
+	for _, err := range f.Skipped {
+		fmt.Fprintf(w, "Warning: %s\n", err)
+	}
+	if f.AccessAsOf != f.Backup.Time {
+		fmt.Fprintln(w, "Revocations and the audit log come from the newest readable backup.")
+	}
+	fmt.Fprint(w, RevokedTokensWarning(f.AccessAsOf))
 }
 
 // describeSnapshot is describeRestore for a file. The agent reports one that cannot be restored.
@@ -134,6 +148,6 @@ func describeSnapshot(w io.Writer, path string) {
 	defer func() { _ = file.Close() }() // read-only
 
 	if snap, err := state.ReadSnapshot(file); err == nil {
-		fmt.Fprint(w, passiveNote, RevokedTokensWarning(snap.Date(snap.LatestTime())))
+		fmt.Fprint(w, passiveNote, scheduledNote, RevokedTokensWarning(snap.Date(snap.LatestTime())))
 	}
 }

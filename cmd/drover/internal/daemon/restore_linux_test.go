@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -51,9 +52,9 @@ func TestRestoreWarnsOfRevokedTokens(t *testing.T) {
 		&cli.App{Out: &fromFile}, &cobra.Command{}); err != nil {
 		t.Fatal(err)
 	}
-	describeRestore(&fromBackup, &state.Backup{Time: 60e9}, false)
+	describeAccess(&fromBackup, &backupmanifest.Fetched{Backup: &state.Backup{Time: 1e9}, AccessAsOf: 60e9})
 	for _, got := range []string{fromFile.String(), fromBackup.String()} {
-		if !strings.Contains(got, "revoked since this backup of 1970-01-01T00:01:00Z are valid again") ||
+		if !strings.Contains(got, "revoked since the backup of 1970-01-01T00:01:00Z are valid again") ||
 			!strings.Contains(got, "drover sso list") {
 			t.Errorf("no warning in:\n%s", got)
 		}

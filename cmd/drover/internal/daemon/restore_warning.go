@@ -7,7 +7,7 @@ import (
 
 // RevokedTokensWarning returns the warning for a restore that brings back the tokens of a date, in Unix nanoseconds.
 func RevokedTokensWarning(date int64) string {
-	return fmt.Sprintf("Warning: tokens that were revoked since this backup of %s are valid again.\n"+
+	return fmt.Sprintf("Warning: tokens that were revoked since the backup of %s are valid again.\n"+
 		"  List them with `drover acl token list` and `drover invite list`.\n"+
 		"  Remove a user again with `drover acl token delete NAME --all`.\n"+
 		"  Removed issuers and rules of single sign-on are back too. Check `drover sso list`.\n"+
