@@ -105,6 +105,17 @@ type PoolAssignment struct {
 	CeilingMB int64 `json:",omitempty"`
 	// Keep, with Deleted, tells the node to keep the data for a while. From level 8 on.
 	Keep *state.DeletedVolume `json:",omitempty"`
+	// Updates tells the primary how to retain the snapshots of updates. From level 8 on.
+	Updates *UpdateRetention `json:",omitempty"`
+}
+
+// UpdateRetention states how long a volume keeps the snapshots of updates, and which of them a revert needs.
+type UpdateRetention struct {
+	MaxAge time.Duration
+	// Pinned has the IDs of the snapshots of updates whose outcome is open. They outrank the volume's tasks.
+	Pinned []string `json:",omitempty"`
+	// Needed has the IDs of the other snapshots that undo a job's latest update. They are the last to make room.
+	Needed []string `json:",omitempty"`
 }
 
 // SyncPool reports a node's pool volumes to the leader and waits for its assignments.

@@ -129,6 +129,8 @@ type VolumeDataRequest struct {
 	Index      uint64 `json:",omitempty"` // the Raft index at which the leader decided to take it
 	Keep       string `json:",omitempty"` // names of the job's snapshots, the most valuable first, separated by spaces
 	Except     string `json:",omitempty"` // IDs of the volumes whose snapshots must stay, separated by spaces
+	// Limit is how many snapshots the job retains. The new one is then also pinned. From level 8 on.
+	Limit int `json:",omitempty"`
 }
 
 func (r *VolumeDataRequest) query() url.Values {

@@ -57,6 +57,8 @@ type VolumeView struct {
 
 	// CanUndoDelete means that its nodes would keep its data for a while if it were deleted now.
 	CanUndoDelete bool `json:",omitempty"`
+	// Schedules are the snapshot schedules of a pool volume: those of its policy, or the default.
+	Schedules []state.SnapshotSchedule `json:",omitempty"`
 }
 
 // VolumeReplication describes the nodes that have data of a pool volume.
@@ -148,10 +150,12 @@ type VolumeUpdateRequest struct {
 	Replicas            *int                      `json:",omitempty"`
 	ReplicationInterval *time.Duration            `json:",omitempty"`
 	FailoverAfter       *time.Duration            `json:",omitempty"`
-	Snapshots           *[]state.SnapshotSchedule `json:",omitempty"` // replaces all schedules
+	Snapshots           *[]state.SnapshotSchedule `json:",omitempty"` // replaces all schedules, and the default
 	MaxLoss             *time.Duration            `json:",omitempty"`
 
 	Backup *bool `json:",omitempty"` // false excludes a pool, created or named volume from off-site backups
+	// UpdateSnapshots is false to let updates proceed without a snapshot of the volume. From level 8 on.
+	UpdateSnapshots *bool `json:",omitempty"`
 }
 
 // ApplyTo returns a policy with the changes of the request.
@@ -169,7 +173,10 @@ func (r *VolumeUpdateRequest) ApplyTo(p state.VolumePolicy) state.VolumePolicy {
 		p.MaxLoss = r.MaxLoss
 	}
 	if r.Snapshots != nil {
-		p.Snapshots = *r.Snapshots
+		p.Snapshots, p.NoSchedule = *r.Snapshots, len(*r.Snapshots) == 0
+	}
+	if r.UpdateSnapshots != nil {
+		p.NoUpdateSnapshots = !*r.UpdateSnapshots
 	}
 	return p
 }

@@ -87,7 +87,7 @@ func TestRevertDataRules(t *testing.T) {
 	c := newDataCluster(t, 1, 0)
 
 	t.Run("a version that was ready keeps its data", c.notes("ready").crashAfterReady)
-	t.Run("three snapshots remain", c.notes("often").updateOften)
+	t.Run("snapshots outlast small changes", c.notes("often").updateOften)
 	t.Run("Compose", c.notes("site").composeDayTwo)
 }
 
@@ -120,15 +120,18 @@ func (n notesApp) updateOften(t *testing.T) {
 		n.run(t, "deploy", "--name", n.job, "--env", fmt.Sprint("BUILD=", i))
 	}
 
-	want := []string{"update-often-20", "update-often-19", "update-often-18"}
-	if got := n.wantSnapshots(t, n.volume, "update-", 3); !slices.Equal(got, want) {
+	var want []string
+	for version := 20; version > 0; version-- {
+		want = append(want, fmt.Sprint("update-often-", version))
+	}
+	if got := n.wantSnapshots(t, n.volume, "update-", len(want)); !slices.Equal(got, want) {
 		t.Errorf("the snapshots are %q, want %q", got, want)
 	}
 
 	n.run(t, "job", "scale", n.job, "0")
 	n.run(t, "job", "scale", n.job, "1")
 	n.write(t, "body", "first")
-	if got := n.wantSnapshots(t, n.volume, "update-", 3); !slices.Equal(got, want) {
+	if got := n.wantSnapshots(t, n.volume, "update-", len(want)); !slices.Equal(got, want) {
 		t.Errorf("after scaling, the snapshots are %q, want %q", got, want)
 	}
 	n.run(t, "job", "stop", n.job)

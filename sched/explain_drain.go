@@ -102,7 +102,8 @@ func (d *drainPlanner) move(a *state.Alloc, out *state.DrainStep) {
 // searchFor returns the search for an allocation's group and version, or nil if that version no longer exists.
 func (d *drainPlanner) searchFor(a *state.Alloc) *search {
 	k := drainedGroup{jobOf(a), a.JobVersion, a.TaskGroup}
-	if j := d.snap.Job(a.Namespace, a.JobID); j != nil && j.Rollout == nil && j.Group(a.TaskGroup) != nil {
+	j := d.snap.Job(a.Namespace, a.JobID)
+	if j != nil && (j.Rollout == nil || len(j.Rollout.Groups) == 0) && j.Group(a.TaskGroup) != nil {
 		k.version = j.Version // without deployments, no older version is placed
 	}
 

@@ -98,7 +98,8 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 			plan := &view.Groups[i]
 			plan.Rollout = strings.TrimSpace("Runs the before_deploy command first. " + plan.Rollout)
 		}
-		view.Groups[i].Rollout = strings.TrimSpace(describeSnapshots(row, g.spec.group) + view.Groups[i].Rollout)
+		snapshots := describeSnapshots(out.diff.snap, row, g.spec.group)
+		view.Groups[i].Rollout = strings.TrimSpace(snapshots + view.Groups[i].Rollout)
 	}
 	for _, a := range out.diff.live {
 		if a.InPlace > since {

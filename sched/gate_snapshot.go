@@ -6,11 +6,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/snaprestore"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
 // A user's new version migrates a database, and may have to be rolled back with its data. The version runs nowhere
-// until the leader has taken the snapshots of update.snapshot. If the old version then stops before the new one has
+// until the leader has taken the snapshots of its volumes. If the old version then stops before the new one has
 // started, the leader takes them again, and only the allocations that could change those volumes wait for that.
 
 // snapshotGrace is how long a snapshot may fail in a deployment that has fail_fast or no progress deadline.
@@ -63,63 +66,119 @@ func (d *jobDiff) failAtSnapshot() bool {
 	next := *d.job.Rollout
 	for _, u := range next.Snapshots {
 		failing := next.Status == state.RolloutRunning && u.Awaited() && u.Error != ""
-		if !failing || !d.hasLasted(u.FailingSince, snapshotPatience(d.job)) {
+		if !failing || !d.hasLasted(u.FailingSince, snapshotPatience(d.snap, d.job)) {
 			continue
 		}
 
 		_, name := state.SplitVolumeKey(u.Volume)
 		next.Status = state.RolloutFailed
-		next.Description = fmt.Sprintf("cannot take a snapshot of volume %q: %s; to deploy without one, remove the "+
-			"volume from update.snapshot (drover deploy: --remove-snapshot), or revert the job", name, u.Error)
+		next.Description = fmt.Sprintf("cannot take a snapshot of volume %q: %s; to deploy without one, %s, or revert "+
+			"the job", name, u.Error, d.snapshotWaiver(u))
 		d.rollout = d.rolloutChange(next)
 		return true
 	}
 	return false
 }
 
+// snapshotWaiver says how a user lets the job's updates proceed without a snapshot.
+func (d *jobDiff) snapshotWaiver(u state.UpdateSnapshot) string {
+	v := d.snap.Volume(u.Volume)
+	if v == nil || v.Pool == nil || d.snap.Level() < feature.DefaultSnapshots {
+		return "remove the volume from update.snapshot (drover deploy: --remove-snapshot)"
+	}
+	return "run " + suggest.Inline("volume update --update-snapshots=false", v.Namespace, v.Name) + " first"
+}
+
+// failAtHalt fails a deployment whose volume has been halted by its node, and reports whether it did.
+func (d *jobDiff) failAtHalt() bool {
+	next := *d.job.Rollout
+	if next.Status != state.RolloutRunning {
+		return false
+	}
+
+	for _, u := range next.Snapshots {
+		// A restore ends a halt, which the node may not have reported yet. Its snapshot belongs to no unit.
+		isOfRestore := u.Taken() && u.Unit == ""
+		v := d.snap.Volume(u.Volume)
+		if !u.Used || isOfRestore || v == nil || v.Pool == nil || v.Pool.Primary() == nil {
+			continue
+		}
+
+		if name := v.Pool.Primary().Status.HaltedFor; name != "" {
+			next.Status = state.RolloutFailed
+			next.Description = fmt.Sprintf("the update was stopped, because the storage pool cannot hold more changes "+
+				"to volume %q together with snapshot %s; enlarge the pool, or revert with --data", v.Name, name)
+			d.rollout = d.rolloutChange(next)
+			return true
+		}
+	}
+	return false
+}
+
+// snapshotsAreOpen reports whether a snapshot may still be taken, which the deployment's success would prevent. A group
+// that replaces all its allocations at once is not part of the rollout, but its volumes are.
+func (d *jobDiff) snapshotsAreOpen() bool {
+	r := d.job.Rollout
+	if r.AwaitsSnapshots() || r.RetakesSnapshots() {
+		return true
+	}
+	return slices.ContainsFunc(d.groups, func(g *groupDiff) bool {
+		return !g.inRollout && !g.retained && d.snap.HasUnusedSnapshots(d.job, g.spec.group) && !g.progress(d).done
+	})
+}
+
 // snapshotPatience returns how long a deployment waits for a snapshot that fails.
-func snapshotPatience(j *state.Job) (limit time.Duration) {
+func snapshotPatience(snap *state.Snapshot, j *state.Job) (limit time.Duration) {
 	for _, g := range j.TaskGroups {
-		if len(g.Update.SnapshotVolumes()) > 0 && !g.Update.FailFast {
+		if len(snap.SnapshotKeys(j, &g)) > 0 && !g.Update.FailFast {
 			limit = max(limit, g.Update.ProgressDeadline)
 		}
 	}
 	return max(limit, snapshotGrace)
 }
 
-// describeSnapshots returns the sentence with which a plan announces the snapshots that a group lists, or "".
-func describeSnapshots(j *state.Job, g *state.TaskGroup) string {
-	if !j.Rollout.AwaitsSnapshots() {
+// describeSnapshots returns the sentence with which a plan announces the snapshots of a group's volumes, or "".
+func describeSnapshots(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) string {
+	if !j.Rollout.AwaitsSnapshots() || !slices.Contains(j.Rollout.SnapshotGroups, g.Name) {
 		return ""
 	}
 
-	isPlanned := func(name string) bool {
-		return slices.ContainsFunc(j.Rollout.Snapshots, func(u state.UpdateSnapshot) bool {
-			_, planned := state.SplitVolumeKey(u.Volume)
-			return planned == name || strings.HasPrefix(planned, name+"[")
-		})
+	var names []string
+	for _, key := range snap.SnapshotKeys(j, g) {
+		isPlanned := func(u state.UpdateSnapshot) bool { return u.Volume == key && u.Awaited() }
+		if slices.ContainsFunc(j.Rollout.Snapshots, isPlanned) {
+			_, name := state.SplitVolumeKey(key)
+			source, _, _ := strings.Cut(name, "[")
+			names = append(names, source)
+		}
 	}
-	names := slices.DeleteFunc(slices.Clone(g.Update.SnapshotVolumes()), func(n string) bool { return !isPlanned(n) })
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Starts with a snapshot of %s. ", strings.Join(names, ", "))
+	return fmt.Sprintf("Starts with a snapshot of %s. ", strings.Join(slices.Compact(names), ", "))
 }
 
 // revertDataWarnings returns a warning for each group whose revert_data can never restore anything.
-func revertDataWarnings(j *state.Job) (out []string) {
+func revertDataWarnings(snap *state.Snapshot, j *state.Job) (out []string) {
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
-		writesListed := func(r state.VolumeRequest) bool {
+		if !g.Update.RevertData {
+			continue
+		}
+
+		byDefault := snap.Level() >= feature.DefaultSnapshots
+		writesSaved := func(r state.VolumeRequest) bool {
 			isListed := func(name string) bool { return slices.Contains(g.Update.SnapshotVolumes(), name) }
-			return !r.ReadOnly && slices.ContainsFunc(append(r.Names(g.Count), r.Source), isListed)
+			return !r.ReadOnly && (byDefault || slices.ContainsFunc(append(r.Names(g.Count), r.Source), isListed))
+		}
+		if name := snaprestore.Unsaved(snap, j, g); name != "" && byDefault {
+			out = append(out, fmt.Sprintf("group %q: revert_data does not restore volume %q, which is not a pool "+
+				"volume or has its update snapshots turned off", g.Name, name))
 		}
 
 		var reason string
 		switch before, _ := j.BeforeTask(); {
-		case !g.Update.RevertData:
-			continue
-		case !slices.ContainsFunc(j.VolumeRequests(g), writesListed):
+		case !slices.ContainsFunc(j.VolumeRequests(g), writesSaved):
 			reason = "the group writes to none of the volumes in update.snapshot"
 		case g.Update.Canary > 0:
 			reason = "the old version keeps writing while canaries run"

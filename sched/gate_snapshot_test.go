@@ -308,7 +308,7 @@ func TestSnapshotsOutliveTheirVersions(t *testing.T) {
 	for i := range 12 {
 		w.update(fmt.Sprint("release ", i))
 	}
-	w.now += int64(24 * time.Hour)
+	w.now += int64(state.UpdateSnapshotAge + time.Hour)
 	for _, cmd := range GarbageNow(w.snap(), w.now) {
 		w.must(cmd)
 	}
@@ -338,6 +338,7 @@ func TestSnapshotSettingsAreChecked(t *testing.T) {
 		"requires deployments": func(_ *state.Job, g *state.TaskGroup) { g.Update.MaxParallel = 0 },
 		"has nothing to restore": func(_ *state.Job, g *state.TaskGroup) {
 			g.Update.Snapshot, g.Update.RevertData = nil, true
+			g.Tasks[0].VolumeMounts, g.Volumes = nil, nil
 		},
 	} {
 		w.edit = edit

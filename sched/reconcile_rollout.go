@@ -30,7 +30,7 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 		d.rollout.Revert = true
 		d.stops = nil // the stops refer to a version that is no longer current
 		return true
-	case d.failAtSnapshot(), d.advanceBefore():
+	case d.failAtSnapshot(), d.failAtHalt(), d.advanceBefore():
 		return true
 	case d.mayRecover():
 		return d.recover()
@@ -44,7 +44,7 @@ func (d *jobDiff) advanceRollout() (deferred bool) {
 func (d *jobDiff) advanceRunning(current *state.Rollout) (deferred bool) {
 	// Every group records its progress. The first one that fails gives the deployment its description.
 	next, groups := *current, d.rolloutGroups()
-	done := allDone(groups) && !current.AwaitsBefore() && !current.AwaitsSnapshots() && !current.RetakesSnapshots()
+	done := allDone(groups) && !current.AwaitsBefore() && !d.snapshotsAreOpen()
 	for i := range groups {
 		w := &groups[i]
 		w.rollout.Served = !done && w.serves(d)
@@ -167,6 +167,7 @@ func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
 func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
 	r.Predecessors, r.Added = nil, nil // only a registration sets them
 	r.Snapshots, r.SnapshotGroups, r.LaterSnapshots = nil, nil, nil
+	r.Covered = nil
 	return &state.RolloutChange{
 		Namespace: d.job.Namespace, JobID: d.job.ID, JobModifyIndex: d.job.JobModifyIndex,
 		ModifyIndex: d.job.Rollout.ModifyIndex, Rollout: &r,

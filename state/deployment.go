@@ -151,6 +151,9 @@ type Rollout struct {
 	Unrestored bool `json:",omitempty"`
 	// Latest describes the latest update of the job, as of this version. It is never modified. From level 7 on.
 	Latest *LatestUpdate `json:",omitempty"`
+	// Covered has the keys of the pool volumes that this version does not change without a snapshot, whether or not
+	// update.snapshot lists them. It is never modified. From level 8 on.
+	Covered []string `json:",omitempty"`
 }
 
 // GroupRollout is the progress of one task group in a Rollout.
@@ -218,7 +221,8 @@ func (r *Rollout) unsuccessful() bool {
 // beginRollout sets the rollout of a job that is being registered. A version with only in-place or count changes
 // continues the existing rollout.
 func (t *tx) beginRollout(old, j *Job, scales bool) {
-	if t.next.meta.Level < 3 || RunsToEnd(j.Type) || !slices.ContainsFunc(j.TaskGroups, rollsOut) {
+	deploys := slices.ContainsFunc(j.TaskGroups, rollsOut) || t.deploysForSnapshots(old, j)
+	if t.next.meta.Level < 3 || RunsToEnd(j.Type) || !deploys {
 		return
 	}
 	r := &Rollout{Status: RolloutRunning, Groups: map[string]GroupRollout{}, ModifyIndex: t.index}
@@ -226,7 +230,7 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 		j.Rollout = r
 		return
 	}
-	if old.Rollout == nil {
+	if old.Rollout == nil || t.holdsOnlySnapshots(old.Rollout) {
 		old = t.assumeStable(old)
 	}
 	carried := 0

@@ -249,7 +249,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	j.Rollout.Predecessors, j.Rollout.Added = old.Rollout.Predecessors, old.Rollout.Added
 	j.Rollout.Snapshots, j.Rollout.LaterSnapshots = old.Rollout.Snapshots, old.Rollout.LaterSnapshots
 	j.Rollout.SnapshotGroups, j.Rollout.Latest = old.Rollout.SnapshotGroups, old.Rollout.Latest
-	j.Rollout.ModifyIndex = t.index
+	j.Rollout.Covered, j.Rollout.ModifyIndex = old.Rollout.Covered, t.index
 	for i := range j.TaskGroups {
 		if name := j.TaskGroups[i].Name; j.Rollout.Groups[name].Promoted && !old.Rollout.Groups[name].Promoted {
 			t.promoteCanaries(&j, name)

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// LatestUpdate describes the last change of a job's tasks, which a revert with data undoes by default. Only jobs that
-// use or have used update.snapshot have it. Each version's rollout inherits it, unless the version is an update.
+// LatestUpdate describes the last change of a job's tasks, which a revert with data undoes by default. Only jobs whose
+// updates can take snapshots, or could, have it. Each version's rollout inherits it, unless the version is an update.
 type LatestUpdate struct {
 	Version uint64
 	Index   uint64 // the Raft index of that version
@@ -51,7 +51,7 @@ func (s *Snapshot) versionOf(j *Job, version *uint64) *Job {
 
 // planLatestUpdate sets the LatestUpdate of the new version j, which was submitted as spec.
 func (t *tx) planLatestUpdate(old, spec, j *Job, scales bool) {
-	if j.Rollout == nil || old == nil || old.Purge || old.NeverStarted() {
+	if j.Rollout == nil || isFirstDeployment(old) {
 		return
 	}
 
@@ -63,7 +63,7 @@ func (t *tx) planLatestUpdate(old, spec, j *Job, scales bool) {
 	retries := !scales && len(j.Rollout.Snapshots) > 0 && (old.Rollout == nil || old.Rollout.Ended())
 
 	switch {
-	case last == nil && !old.usesUpdateSnapshots() && !j.usesUpdateSnapshots():
+	case last == nil && !old.usesUpdateSnapshots() && !j.takesSnapshots():
 	case last != nil && s.rollsBack(old, spec, j, *last):
 		last.RolledBack = true
 		j.Rollout.Latest = last
@@ -72,6 +72,11 @@ func (t *tx) planLatestUpdate(old, spec, j *Job, scales bool) {
 	default:
 		j.Rollout.Latest = s.nextUpdate(old, spec, j, last)
 	}
+}
+
+// takesSnapshots reports whether the updates of a job with a rollout can take snapshots.
+func (j *Job) takesSnapshots() bool {
+	return j.usesUpdateSnapshots() || len(j.Rollout.Covered)+len(j.Rollout.SnapshotGroups) > 0
 }
 
 // rollsBack reports whether the new version j returns to the tasks from before the latest update. After an update that
@@ -203,8 +208,11 @@ func (t *tx) noteRestored(r *SnapshotRestore) {
 	}
 }
 
-// ListsVolumeOf reports whether a job has one of the volumes of a restore in update.snapshot.
+// ListsVolumeOf reports whether the updates of a job take snapshots of one of the volumes of a restore.
 func (s *Snapshot) ListsVolumeOf(j *Job, r *SnapshotRestore) bool {
+	if j.Rollout != nil && slices.ContainsFunc(j.Rollout.Covered, r.Covers) {
+		return true
+	}
 	return slices.ContainsFunc(j.SnapshotUses(), func(use VolumeUse) bool {
 		return r.Covers(s.VolumeKey(j.Namespace, use.Name, false))
 	})

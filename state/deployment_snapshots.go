@@ -29,6 +29,8 @@ type UpdateSnapshot struct {
 	// Retaking is set before a node receives a request to replace the snapshot, and until the result is recorded. The
 	// version must not use it meanwhile, even if the reason for the request has passed.
 	Retaking bool `json:",omitempty"`
+	// Waived is set if the version may run without it, because of VolumePolicy.NoUpdateSnapshots. From level 8 on.
+	Waived bool `json:",omitempty"`
 }
 
 // Taken reports whether the snapshot has been taken. The pool may have deleted it since.
@@ -36,7 +38,7 @@ func (u UpdateSnapshot) Taken() bool { return u.ID != "" }
 
 // Awaited reports whether the snapshot is missing, and the version must not run without it.
 func (u UpdateSnapshot) Awaited() bool {
-	return !u.Taken() && !u.Used && !(u.Optional && u.Error != "")
+	return !u.Taken() && !u.Used && !u.Waived && !(u.Optional && u.Error != "")
 }
 
 // AwaitsSnapshots reports whether the version must not run, because a snapshot is missing. r may be nil.
@@ -69,7 +71,7 @@ func (s *Snapshot) needsRetake(r *Rollout, u UpdateSnapshot) bool {
 	if u.Retaking {
 		return true
 	}
-	if !u.Taken() || u.Used || r.Ended() {
+	if !u.Taken() || u.Used || u.Waived || r.Ended() {
 		return false
 	}
 
@@ -117,7 +119,12 @@ func (s *Snapshot) SnapshotDueFor(j *Job, group string, index int) *UpdateSnapsh
 // mayChange reports whether an allocation of a group writes to a volume of a snapshot's unit, or lists one that it may
 // change through another program. The per_alloc volumes of other indexes do not count.
 func (s *Snapshot) mayChange(j *Job, g *TaskGroup, index int, u UpdateSnapshot) bool {
-	names := j.listedVolumes(g)
+	return s.mayChangeAny(j, g, index, j.Rollout.unitOf(u)...)
+}
+
+// mayChangeAny is like mayChange for the volumes with the given keys.
+func (s *Snapshot) mayChangeAny(j *Job, g *TaskGroup, index int, keys ...string) bool {
+	names := slices.Concat(j.listedVolumes(g), s.defaultVolumes(j, g))
 	for _, r := range j.VolumeRequests(g) {
 		own := r.Names(g.Count)
 		if index != anyIndex && !r.ReadOnly {
@@ -129,9 +136,8 @@ func (s *Snapshot) mayChange(j *Job, g *TaskGroup, index int, u UpdateSnapshot) 
 		}
 	}
 
-	unit := j.Rollout.unitOf(u)
 	return slices.ContainsFunc(names, func(name string) bool {
-		return slices.Contains(unit, s.VolumeKey(j.Namespace, name, false))
+		return slices.Contains(keys, s.VolumeKey(j.Namespace, name, false))
 	})
 }
 
@@ -155,7 +161,7 @@ func (j *Job) listedVolumes(g *TaskGroup) (names []string) {
 	return sortedSet(names)
 }
 
-// SnapshotUses lists the volumes of which the job's updates take snapshots.
+// SnapshotUses lists the volumes in the job's update.snapshot.
 func (j *Job) SnapshotUses() (uses []VolumeUse) {
 	for i := range j.TaskGroups {
 		for _, name := range j.listedVolumes(&j.TaskGroups[i]) {
@@ -166,7 +172,7 @@ func (j *Job) SnapshotUses() (uses []VolumeUse) {
 }
 
 // SnapshotsAfter returns the snapshots that have the volumes as a version of a job last left them: for each volume, the
-// first that a later version has used. One that is not Taken means that a rollback proceeded without it. An unused
+// first that a later version has used. One that is not Taken means that the version proceeded without it. An unused
 // snapshot is returned only if no version has used one, and then the newest.
 func (s *Snapshot) SnapshotsAfter(j *Job, version uint64) []UpdateSnapshot {
 	var all []UpdateSnapshot
@@ -199,7 +205,7 @@ func indexOfSnapshot(all []UpdateSnapshot, volume string) int {
 	return slices.IndexFunc(all, func(u UpdateSnapshot) bool { return u.Volume == volume })
 }
 
-// SnapshotVolumes returns the names of the pool volumes of which a snapshot is taken before an update.
+// SnapshotVolumes returns the names in update.snapshot. See Snapshot.SnapshotKeys for all volumes of an update.
 func (u UpdateStrategy) SnapshotVolumes() []string {
 	if u.Snapshot == nil {
 		return nil

@@ -14,8 +14,11 @@ const maxSnapshotJobID = 80
 // planSnapshots decides which snapshots precede the new version j, which was submitted as spec.
 func (t *tx) planSnapshots(old, spec, j *Job, scales bool) {
 	r := j.Rollout
-	isFirst := old == nil || old.Purge || old.NeverStarted()
-	if r == nil || isFirst || !j.usesUpdateSnapshots() {
+	if r == nil || isFirstDeployment(old) {
+		return
+	}
+	hasDirectory := t.coverVolumes(j)
+	if !j.usesUpdateSnapshots() && len(r.Covered) == 0 && !hasDirectory {
 		return
 	}
 
@@ -35,9 +38,10 @@ func (t *tx) planSnapshots(old, spec, j *Job, scales bool) {
 			t.addSnapshots(j, g, like, old.Rollout.hasUnusedSnapshot)
 		}
 	}
-	if len(r.Snapshots) > 0 {
+	if len(r.Snapshots) > 0 || hasDirectory { // see snapshotConverted
 		r.SnapshotGroups = groups
 	}
+	t.reopenForSnapshots(r, scales)
 }
 
 // awaitsStartOfBefore reports whether a group has the job's BeforeDeploy command, and that has yet to start.
@@ -46,12 +50,19 @@ func (j *Job) awaitsStartOfBefore(g *TaskGroup) bool {
 	return g == own && j.Rollout.AwaitsBefore() && j.Rollout.Before.JobID == ""
 }
 
-// addSnapshots adds a copy of u to the rollout of j for each wanted volume that a group lists.
+// addSnapshots adds a copy of u to the rollout of j for each wanted volume that a group lists or may change.
 func (t *tx) addSnapshots(j *Job, g *TaskGroup, u UpdateSnapshot, wanted func(key string) bool) {
 	r := j.Rollout
+	var keys []string
 	for _, name := range j.listedVolumes(g) {
-		u.Volume = t.next.VolumeKey(j.Namespace, name, false)
-		if wanted(u.Volume) && t.next.mayHaveData(u.Volume) && indexOfSnapshot(r.Snapshots, u.Volume) < 0 {
+		keys = append(keys, t.next.VolumeKey(j.Namespace, name, false))
+	}
+	pooled, _ := t.next.defaultKeys(j, g)
+
+	for _, key := range append(keys, pooled...) {
+		v := t.next.Volume(key)
+		u.Volume, u.Waived = key, v != nil && v.Pool != nil && v.Pool.Policy.NoUpdateSnapshots
+		if wanted(key) && t.next.mayHaveData(key) && indexOfSnapshot(r.Snapshots, key) < 0 {
 			r.Snapshots = append(r.Snapshots, u)
 		}
 	}
@@ -175,6 +186,7 @@ func (c RecordSnapshots) apply(t *tx) (any, error) {
 		if i := indexOfSnapshot(all, u.Volume); i < 0 {
 			all = append(all, u)
 		} else if !all[i].Used {
+			u.Waived = all[i].Waived
 			all[i] = u
 		}
 	}

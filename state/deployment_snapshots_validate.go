@@ -31,9 +31,14 @@ func (v validation) updateSnapshots(j *Job, g *TaskGroup) {
 		v.errorf(at, "requires deployments; set update.max_parallel to 1 or more")
 	}
 
-	if g.Update.RevertData && len(names) == 0 {
-		v.errorf("update.revert_data", "has nothing to restore; list a pool volume that this group writes to in "+
-			"update.snapshot, or remove revert_data")
+	writes := slices.ContainsFunc(g.VolumeRequests(), func(r VolumeRequest) bool { return !r.ReadOnly })
+	switch {
+	case !g.Update.RevertData || len(names) > 0:
+	case !writes:
+		v.errorf("update.revert_data", "has nothing to restore, because the group writes to no volume; remove it")
+	case j.Type != JobTypeService || !g.RollsOut():
+		v.errorf("update.revert_data", "requires the deployments of a service job; set update.max_parallel to 1 or "+
+			"more, or remove revert_data")
 	}
 }
 

@@ -152,6 +152,10 @@ func (r *Rollout) proves(group string) bool {
 // predates rollouts or replaces all allocations at the same time.
 func (t *tx) assumeStable(old *Job) *Job {
 	r := &Rollout{Status: RolloutSuccessful, Groups: map[string]GroupRollout{}, ModifyIndex: t.index}
+	if old.Rollout != nil { // see holdsOnlySnapshots
+		r = old.Rollout.clone()
+	}
+
 	for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
 		if a.JobVersion == old.Version && a.Serves() {
 			g := r.Groups[a.TaskGroup]

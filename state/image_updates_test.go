@@ -49,7 +49,7 @@ func TestValidateNewerImages(t *testing.T) {
 			g.Volumes["v"] = VolumeRequest{Source: "data", ReadOnly: true}
 		}, ""},
 		"restored":       {func(_ *Job, g, _ *TaskGroup) { restores(g, "data") }, ""},
-		"another volume": {func(_ *Job, g, _ *TaskGroup) { restores(g, "logs") }, `snapshot of volume "data"`},
+		"another volume": {func(_ *Job, g, _ *TaskGroup) { restores(g, "logs") }, ""},
 		"migration": {func(_ *Job, g, _ *TaskGroup) {
 			restores(g, "data")
 			g.Tasks[0].BeforeDeploy = &BeforeDeploy{}

@@ -364,8 +364,8 @@ type UpdateStrategy struct {
 	NoFallback bool `json:",omitempty"`
 	// FallBackTogether returns even healthy allocations to the older version if any group fails. From level 7 on.
 	FallBackTogether bool `json:",omitempty"`
-	// Snapshot names the pool volumes of which a snapshot is taken before the group is updated. It is a pointer so that
-	// the struct stays comparable; see SnapshotVolumes. From level 7 on.
+	// Snapshot names further pool volumes of which a snapshot is taken before the group is updated. It is a pointer so
+	// that the struct stays comparable; see SnapshotVolumes. From level 7 on.
 	Snapshot *[]string `json:",omitempty"`
 	// RevertData restores the snapshots of the volumes that the group alone writes to, if the deployment fails before
 	// the new version was ready. From level 7 on.

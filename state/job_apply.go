@@ -38,6 +38,7 @@ func (c RegisterJob) info() commandInfo {
 			needs(5, c.Job.needsLevel5()),
 			needs(feature.Releases, c.Job.usesReleaseFields()),
 			needs(feature.UpdateSnapshots, c.Job.usesUpdateSnapshots() || c.Restore != nil),
+			needs(feature.DefaultSnapshots, c.Job.needsDefaultSnapshots()),
 			needs(feature.NewerImages, c.Job.usesImagePolicy()),
 			needs(6, c.Job.needsLevel6()),
 			needs(feature.ImagePlatforms, c.Job.hasPlatforms()),
@@ -190,6 +191,7 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 	if err := t.checkChange(c.Job, t.onlyScalesDown(c, old)); err != nil {
 		return nil, err
 	}
+	t.reverting = isRevert(old, c.Job)
 	if !c.Scales {
 		if err := t.configureVolumes(old, c.Job); err != nil {
 			return nil, err

@@ -53,6 +53,7 @@ func (c ApplyJobs) info() commandInfo {
 	for _, a := range c.Jobs {
 		level = max(level, needs(feature.Releases, a.Job.usesReleaseFields()))
 		level = max(level, needs(feature.UpdateSnapshots, a.Job.usesUpdateSnapshots()))
+		level = max(level, needs(feature.DefaultSnapshots, a.Job.needsDefaultSnapshots()))
 		level = max(level, needs(feature.NewerImages, a.Job.usesImagePolicy()))
 		level = max(level, needs(feature.IngressOptions, a.Job.hasIngressOptions()))
 	}

@@ -15,7 +15,8 @@ func (t *tx) pruneVersions(namespace, id string) {
 		used[v] = true
 	}
 	if j != nil {
-		needed := slices.Concat(t.next.rollbackTargets(versions), t.next.stableVersions(j), j.updateVersions())
+		needed := slices.Concat(t.next.rollbackTargets(versions), t.next.stableVersions(j), j.updateVersions(),
+			t.restorableVersions(j))
 		for _, v := range needed {
 			used[v] = true
 		}

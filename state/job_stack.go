@@ -157,9 +157,7 @@ func (t *tx) versionStack(namespace, name, reason string) error {
 	}
 	k.Versions = append([]StackVersion{current}, k.Versions...)
 	var dropped []StackVersion
-	if len(k.Versions) > maxStackVersions {
-		k.Versions, dropped = k.Versions[:maxStackVersions:maxStackVersions], k.Versions[maxStackVersions:]
-	}
+	k.Versions, dropped = t.trimStack(&k)
 	tableOf[Stack](t.next).put(t, &k)
 	t.releaseVersions(namespace, dropped)
 	return nil

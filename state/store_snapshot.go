@@ -144,6 +144,9 @@ func (s *Snapshot) NodesByPrefix(prefix string) iter.Seq[*Node] { return nodeRow
 // NodesIndex returns the Raft index at which a node last changed.
 func (s *Snapshot) NodesIndex() uint64 { return changedAt[Node](s) }
 
+// JobsIndex returns the Raft index of the last change to any job.
+func (s *Snapshot) JobsIndex() uint64 { return changedAt[Job](s) }
+
 // NodeCount returns the number of nodes.
 func (s *Snapshot) NodeCount() int { return nodeRows(s).rows.Len() }
 

@@ -21,6 +21,7 @@ type tx struct {
 
 	scaleMessage string      // see RegisterJob
 	jobSource    *Submission // of the job that is being registered, or nil
+	reverting    bool        // that job is a copy of an earlier version
 
 	hookNamespaces map[string]bool // see reviewHolds
 

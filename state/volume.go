@@ -233,6 +233,8 @@ func (s *Snapshot) nodeName(id string) string {
 
 // putVolume stores a volume, or removes it once its deletion is complete, and updates the given nodes.
 func (t *tx) putVolume(v *Volume, nodes ...string) {
+	defer t.followVolume(t.next.Volume(v.Key()), v)
+
 	if v.Deleted && len(v.Old) == 0 && (v.Pool == nil || len(v.Pool.Members) == 0) {
 		tableOf[Volume](t.next).remove(t, v.Key())
 		t.releaseKey(v.Key())

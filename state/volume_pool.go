@@ -448,7 +448,7 @@ func (t *tx) configureVolume(v *Volume, before, r *VolumeRequest) error {
 		}
 	}
 
-	policy := poolvolume.Merge(v.Pool.Policy, before.Policy(), r.Policy())
+	policy := t.mergePolicy(v.Pool.Policy, before, r)
 	if err := t.updatePoolVolume(v, max(r.CapacityMB, v.Pool.CapacityMB), policy); err != nil {
 		return err
 	}

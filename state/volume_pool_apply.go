@@ -23,7 +23,7 @@ type UpdateVolume struct {
 func (c UpdateVolume) info() commandInfo {
 	level := policyLevel(c.Policy)
 	if c.Backup != nil {
-		level = feature.Backups
+		level = max(level, feature.Backups)
 	}
 	return commandInfo{kind: "UpdateVolume", level: level, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
 }

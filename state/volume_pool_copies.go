@@ -11,6 +11,9 @@ import (
 
 // policyLevel returns the feature level that a policy needs. p may be nil.
 func policyLevel(p *VolumePolicy) int {
+	if p != nil && (p.NoSchedule || p.NoUpdateSnapshots) {
+		return feature.DefaultSnapshots
+	}
 	if p != nil && p.MaxLoss != nil {
 		return feature.PoolCopies
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,7 +101,8 @@ func TestNewClusterAdoptsAPool(t *testing.T) {
 			t.Errorf("started on %s, and lost %d rows", run.node.Name, len(lost))
 		}
 		j.protected()
-		if all, err := c.VolumeSnapshots(ctx, "pg", api.QueryOptions{}); err != nil || len(all.Snapshots) != 1 {
+		all, err := c.VolumeSnapshots(ctx, "pg", api.QueryOptions{})
+		if err != nil || len(slices.DeleteFunc(all.Snapshots, isDaily)) != 1 {
 			t.Errorf("the snapshots are %+v, %v", all, err)
 		}
 	})

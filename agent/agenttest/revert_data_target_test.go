@@ -83,7 +83,8 @@ func (h *dataHistory) update(kind string) {
 	case "good":
 		h.current, h.down, h.undoable = release, false, true
 	case "unlisted":
-		h.current, h.down, g.Update.Snapshot = release, false, nil
+		h.current, h.down, h.undoable = release, false, true
+		g.Update.Snapshot = nil
 	case "unplaced":
 		g.Tasks[0].Resources.MemoryMB = 1 << 20
 	default:

@@ -165,15 +165,18 @@ func TestRevertDataStopsTheDatabase(t *testing.T) {
 
 func TestRevertDataIsRefusedBeforeAnythingStops(t *testing.T) {
 	withReleaseLog(t, 2, func(t *testing.T, l *releaseLog) {
-		unguarded := releaseJob("db", "b", "pg")
-		unguarded.TaskGroups[0].Update.Snapshot = nil
 		l.deploy(releaseJob("db", "a", "pg"))
-		l.deploy(unguarded)
-		l.deploy(releaseJob("db", "c", "pg"))
+		for _, release := range []string{"b", "c"} {
+			req := api.VolumeUpdateRequest{UpdateSnapshots: new(release == "c")}
+			if _, err := l.via.API.UpdateVolume(t.Context(), "pg", req, api.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			l.deploy(releaseJob("db", release, "pg"))
+		}
 		l.deploy(releaseJob("db", "d", "pg"))
 
 		_, err := l.revertData("db", 0)
-		l.wantRefusal(err, "version 1 took no snapshot")
+		l.wantRefusal(err, "has run without a snapshot")
 
 		_, err = l.via.API.DeleteVolumeSnapshot(t.Context(), "pg", api.VolumeSnapshotRequest{Name: "update-db-2"},
 			api.WriteOptions{})

@@ -87,7 +87,7 @@ func (v archiveVolume) snapshots(kind string) (names []string) {
 	list, err := v.via.API.VolumeSnapshots(v.t.Context(), "pg", api.QueryOptions{})
 	v.must(nil, err)
 	for _, s := range list.Snapshots {
-		if s.Kind == kind {
+		if s.Kind == kind && !isDaily(s) {
 			names = append(names, s.Name)
 		}
 	}

@@ -77,6 +77,6 @@ func (c *call) convertUnused(e *volumeEntry, req *api.VolumeUpdateRequest) (*api
 	}
 
 	return c.commit(state.ConvertVolume{RequestID: c.requestID, Name: e.owner.Key, ID: newUUID(),
-		CapacityMB: cmp.Or(req.CapacityMB, e.row.RequestedMB()), Policy: req.ApplyTo(state.VolumePolicy{}),
-		Time: c.s.b.Now()})
+		CapacityMB: cmp.Or(req.CapacityMB, e.row.RequestedMB()), Time: c.s.b.Now(),
+		Policy: c.s.b.State.Snapshot().StorablePolicy(req.ApplyTo(state.VolumePolicy{}))})
 }

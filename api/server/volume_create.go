@@ -68,7 +68,8 @@ func createPoolVolume(c *call, snap *state.Snapshot, req *api.VolumeCreateReques
 			"containers have already created volume %q", req.Name)
 	}
 
-	p := &state.PoolVolume{ID: newUUID(), Policy: *cmp.Or(req.Policy, &state.VolumePolicy{}), Grows: isUnlimited(req)}
+	policy := snap.StorablePolicy(*cmp.Or(req.Policy, &state.VolumePolicy{}))
+	p := &state.PoolVolume{ID: newUUID(), Policy: policy, Grows: isUnlimited(req)}
 	if p.Grows {
 		p.CapacityMB = state.MinFirstCapacityMB
 	} else {

@@ -170,6 +170,7 @@ func describePoolVolume(c *call, snap *state.Snapshot, view *api.VolumeView) {
 	r := &api.VolumeReplication{NodeNames: poolNodeNames(snap, p), Members: []api.VolumeMember{},
 		FailoverText: failoverText(snap, view.Volume)}
 	view.Replication, view.Status = r, poolStatus(snap, view.Volume)
+	view.Schedules = snap.Schedules(&p.Policy)
 	if primary := p.Primary(); primary != nil {
 		view.NodeName = r.NodeNames[primary.NodeID]
 	}

@@ -214,7 +214,7 @@ func updateVolume(c *call, req *api.VolumeUpdateRequest) (*api.WriteResponse, er
 	cmd := state.UpdateVolume{RequestID: c.requestID, Name: e.owner.Key, CapacityMB: req.CapacityMB,
 		Backup: req.Backup, Time: c.s.b.Now()}
 	if req.ChangesPolicy() {
-		cmd.Policy = new(req.ApplyTo(e.row.Pool.Policy))
+		cmd.Policy = new(snap.StorablePolicy(req.ApplyTo(e.row.Pool.Policy)))
 	}
 	return c.commit(cmd)
 }

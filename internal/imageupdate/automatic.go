@@ -130,6 +130,11 @@ func unrestorable(snap *state.Snapshot, j *state.Job, tag string) string {
 				"read_only there, or purge that job.", volume, writer)
 		}
 
+		if volume := snaprestore.Unsaved(snap, j, u.Group); volume != "" {
+			return fmt.Sprintf("A rollback cannot restore volume %q, because updates take no snapshot of it. Use a "+
+				"pool volume, and leave its update snapshots on.", volume)
+		}
+
 		for a := range snap.AllocsByJob(j.Namespace, j.ID) {
 			if a.TaskGroup == u.Group.Name && a.IsToRun() && imagevolume.Kept(a) {
 				return fmt.Sprintf("A group with image %s keeps data in a VOLUME of an image, which a rollback cannot "+

@@ -103,7 +103,7 @@ func (r Revert) check(snap *state.Snapshot, u state.UpdateSnapshot) error {
 			state.ErrConflict)
 	}
 	if !u.Taken() {
-		return refuse(fmt.Sprintf("a rollback proceeded without a snapshot of volume %q", o.Name))
+		return refuse(fmt.Sprintf("a version has run without a snapshot of volume %q", o.Name))
 	}
 	if r.Base == nil || v == nil {
 		return nil
@@ -118,7 +118,7 @@ func (r Revert) check(snap *state.Snapshot, u state.UpdateSnapshot) error {
 		}
 
 		neverRan := d.Rollout.Unrestored || d.Job.JobModifyIndex < v.CreateIndex
-		unguarded := !state.SameCode(d.Job, r.Base) && !r.guards(snap, d.Job, u)
+		unguarded := !state.SameCode(d.Job, r.Base) && !r.guards(snap, d, u)
 		if d.Job.Version >= r.first() && unguarded && !neverRan {
 			return refuse(fmt.Sprintf("version %d took no snapshot of volume %q", d.Job.Version, o.Name))
 		}
@@ -129,14 +129,15 @@ func (r Revert) check(snap *state.Snapshot, u state.UpdateSnapshot) error {
 	return nil
 }
 
-// guards reports whether a version lists a volume of a snapshot's unit. If it has used no snapshot, it has then left
+// guards reports whether a version covers a volume of a snapshot's unit. If it has used no snapshot, it has then left
 // the volume alone.
-func (r Revert) guards(snap *state.Snapshot, version *state.Job, u state.UpdateSnapshot) bool {
+func (r Revert) guards(snap *state.Snapshot, d *state.Deployment, u state.UpdateSnapshot) bool {
 	return slices.ContainsFunc(r.snapshots(snap), func(other state.UpdateSnapshot) bool {
 		isListed := func(use state.VolumeUse) bool {
-			return snap.VolumeKey(version.Namespace, use.Name, false) == other.Volume
+			return snap.VolumeKey(d.Job.Namespace, use.Name, false) == other.Volume
 		}
-		return other.Time == u.Time && slices.ContainsFunc(version.SnapshotUses(), isListed)
+		isCovered := slices.Contains(d.Rollout.Covered, other.Volume)
+		return other.Time == u.Time && (isCovered || slices.ContainsFunc(d.Job.SnapshotUses(), isListed))
 	})
 }
 

@@ -17,8 +17,7 @@ func (e NoDefault) Error() string { return string(e) }
 
 func noDefault(format string, args ...any) NoDefault { return NoDefault(fmt.Sprintf(format, args...)) }
 
-const errNoUpdate NoDefault = "it has no snapshot to return to, because no update has run with pool volumes in " +
-	"update.snapshot"
+const errNoUpdate NoDefault = "it has no snapshot to return to, because no update has run on a pool volume"
 
 // latestUpdate returns the update that a revert with data undoes by default, or a NoDefault.
 func latestUpdate(j *state.Job) (*state.LatestUpdate, error) {
@@ -136,8 +135,8 @@ func versionBefore(snap *state.Snapshot, j *state.Job, index uint64) *state.Job 
 
 // ErrNoSnapshot returns the error for a job or stack that has no data to revert.
 func ErrNoSnapshot(kind, name string) error {
-	return fmt.Errorf("revert %s %q: it has no snapshot to return to, because no later version has run with pool "+
-		"volumes in update.snapshot; revert it without --data: %w", kind, name, state.ErrConflict)
+	return fmt.Errorf("revert %s %q: it has no snapshot to return to, because no later version has run on a pool "+
+		"volume; revert it without --data: %w", kind, name, state.ErrConflict)
 }
 
 // Advice returns the commands that undo what a job's latest update may have done to the data, if that has failed.
@@ -148,12 +147,7 @@ func Advice(j *state.Job, format func(verb, namespace, id string) string) (advic
 		return nil
 	}
 
-	command := format("job revert --data", j.Namespace, j.ID)
-	if j.Stack != "" {
-		command = format("stack revert --data", j.Namespace, j.Stack)
-	}
-
-	u := r.Latest
+	u, command := r.Latest, RevertCommand(j, format)
 	text := fmt.Sprintf("Version %d may have changed the data. To ", u.Version)
 	switch _, err := latestUpdate(j); {
 	case err == nil:
@@ -167,6 +161,14 @@ func Advice(j *state.Job, format func(verb, namespace, id string) string) (advic
 		advice = append(advice, earlierAttempts(j, format))
 	}
 	return advice
+}
+
+// RevertCommand returns the command that undoes a job's latest update together with its data. See Advice for format.
+func RevertCommand(j *state.Job, format func(verb, namespace, id string) string) string {
+	if j.Stack != "" {
+		return format("stack revert --data", j.Namespace, j.Stack)
+	}
+	return format("job revert --data", j.Namespace, j.ID)
 }
 
 // Command formats a command line for a reader whose settings are unknown.
@@ -212,7 +214,7 @@ func Notes(snap *state.Snapshot, reverts []Revert, r *state.SnapshotRestore) (no
 		if j.Namespace == reverts[0].Job.Namespace { // the user may have no access to the others
 			name = fmt.Sprintf("Job %q", j.ID)
 		}
-		notes = append(notes, cmp.Or(name, "A job of another namespace")+" also lists this data in update.snapshot. "+
+		notes = append(notes, cmp.Or(name, "A job of another namespace")+" also takes snapshots of this data. "+
 			"It keeps its version, but its later writes and migrations are set aside too.")
 	}
 	return append(notes, sourceNotes(snap, reverts)...)

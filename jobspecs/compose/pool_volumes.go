@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/drover-io/drover/internal/values"
-
-	"github.com/drover-io/drover/state"
 )
 
 // The limits of a volume block.
@@ -123,62 +120,4 @@ func (c *converter) poolAttributes(g *group, volume string, b *body) {
 	case p.replicas > 0:
 		b.Set("access_mode", "single-node-multi-writer", "as in Docker, although a singleton mounts it")
 	}
-}
-
-// snapshotVolumes returns the pool volumes that a new version of a group can change: those that it writes to, and
-// those of the groups that it depends on, directly or not.
-func (c *converter) snapshotVolumes(g *group) (names []string) {
-	if g.isScheduled() { // the deployment starts no container for it
-		return nil
-	}
-
-	reached := []*group{g}
-	for i := 0; i < len(reached); i++ {
-		names = append(names, c.writtenPools(reached[i])...)
-		for _, s := range reached[i].services {
-			for name := range s.DependsOn {
-				if other := c.groupOf(name); other != nil && !slices.Contains(reached, other) {
-					reached = append(reached, other)
-				}
-			}
-		}
-	}
-
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-// updateSettings writes the attributes of the update block that concern snapshots and newer images.
-func (c *converter) updateSettings(g *group, b *body) {
-	first := g.services[0]
-	x, at := first.extension.update, first.Name+"."+extensionKey
-	for _, s := range g.services {
-		if s.extension.update != x {
-			c.refuse(s.Name+"."+extensionKey, "the service is updated together with "+first.Name,
-				"give both the same revert_data, newer_images and image_age")
-		}
-	}
-
-	volumes := c.snapshotVolumes(g)
-	writesAlone := func(name string) bool { return !c.hasOtherWriter(g, name) }
-	writesData := slices.ContainsFunc(g.services, (*service).writesData)
-	switch {
-	case !x.revertData && x.newerImages == state.NewerImagesAuto && writesData:
-		c.refuse(at+".newer_images", "the old image would start on migrated data after a failed update",
-			"set revert_data: true, and add x-drover: {capacity: 10GiB} to each volume that the service writes to")
-	case !x.revertData:
-	case g.isScheduled():
-		c.refuse(at+".revert_data", "has no effect on a scheduled service", "remove it")
-	case len(volumes) == 0:
-		c.refuse(at+".revert_data", "has no effect without a pool volume",
-			"add x-drover: {capacity: 10GiB} to the volume that the service writes to")
-	case !slices.ContainsFunc(c.writtenPools(g), writesAlone):
-		c.note(at+".revert_data", "restores nothing, because the service is not the only writer of a pool volume; "+
-			"after a failure, use `drover stack revert --data`")
-	}
-
-	b.SetNonEmpty("snapshot", volumes)
-	b.SetNonEmpty("revert_data", x.revertData)
-	b.SetNonEmpty("newer_images", string(x.newerImages))
-	b.SetNonEmpty("image_age", time.Duration(x.imageAge))
 }

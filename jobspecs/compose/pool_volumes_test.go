@@ -107,7 +107,6 @@ func TestInvalidPoolVolume(t *testing.T) {
 		{"", "name: a, " + pool + "}\n  w: {name: a, x-drover: {capacity: 2GiB}", "5: volumes.w.x-drover: another"},
 		{"deploy: {mode: global}", pool, "2: a.volumes: "},
 
-		{"x-drover: {revert_data: true}", "", "2: a.x-drover.revert_data: has no effect without a pool volume"},
 		{"x-drover: {revert_data: true, schedule: '@daily'}", pool, "2: a.x-drover.revert_data: has no effect on"},
 		{"x-drover: {revert_data: maybe}", pool, "2: a.x-drover.revert_data: invalid value"},
 		{"x-drover: {newer_images: [auto]}", pool, "2: a.x-drover.newer_images: invalid value"},

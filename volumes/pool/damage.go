@@ -77,7 +77,10 @@ func (p *Pool) checkIntact(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, damagedFile)); err == nil {
 		return ErrDamaged
 	}
-	if p.sys.hasErrors(filepath.Join(dir, liveFile), p.mountDir(filepath.Base(dir))) {
+
+	// The mount of a halted volume fails like a damaged one. It is marked before it fails, so the order matters.
+	id := filepath.Base(dir)
+	if p.sys.hasErrors(filepath.Join(dir, liveFile), p.mountDir(id)) && p.HaltedFor(id) == "" {
 		return p.markDamaged(dir)
 	}
 	return nil

@@ -30,6 +30,9 @@
 // of the pool, its headroom, is therefore never offered to volumes, and Maintain deletes snapshots to keep it free. The
 // pool's own image is fully allocated and grows ahead of demand, so other files cannot take its space.
 //
+// The snapshot of an update has a Protection. It reserves nothing, but outlasts the others until half of the headroom
+// is in use. Maintain then deletes it or, if it is pinned, halts the volume that overwrites it.
+//
 // Permanent snapshots, which only users delete, cannot be reclaimed. Their distinct blocks and the capacities of all
 // volumes must fit in the pool together. The type budget has this rule, and only recovery may break it.
 //

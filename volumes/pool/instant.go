@@ -173,7 +173,7 @@ func (p *Pool) preparePart(ctx context.Context, id string, t *part, like Snapsho
 	}
 	kept := like.Kind != Base && like.Kind != transient
 	if t.Mounted || kept {
-		if err := p.checkHeadroom(ctx); err != nil {
+		if err := p.checkRoom(ctx, like); err != nil {
 			return err
 		}
 	}

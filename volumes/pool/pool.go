@@ -80,6 +80,7 @@ type Pool struct {
 	readerBlocks  sync.Map                         // the blockSet of each reader
 	lineages      sync.Map                         // a string by volume ID; see Lineage
 	written       sync.Map                         // a uint64 by volume ID; see touchIfWritten
+	halted        sync.Map                         // a string by volume ID; see HaltedFor
 
 	// mu guards the pool's file system and the names in it. It is never held while an image is cloned.
 	mu       sync.Mutex
@@ -94,7 +95,8 @@ type Pool struct {
 	permanent int64     // budget.permanent when it was last measured
 	exhausted time.Time // when Maintain last found nothing to delete; zero after a new snapshot
 
-	trash atomic.Pointer[trash.Bin] // the deleted volumes; nil while the pool is closed
+	trash        atomic.Pointer[trash.Bin] // the deleted volumes; nil while the pool is closed
+	examinedFree int64                     // the free space when defendLocked last compared images, or 0
 
 	warning atomic.Value // a string; see Status.Warning
 
@@ -229,6 +231,7 @@ func (p *Pool) recover(ctx context.Context, root string) error {
 			continue
 		}
 		p.thawUnmounted(ctx, dir)
+		p.loadHalted(dir)
 		names, _ := listNames(dir) // a directory that cannot be read fails only its own volume
 		for _, name := range names {
 			if strings.HasPrefix(name, tempPrefix) || name == spareFile {

@@ -13,6 +13,9 @@ func (p *Pool) largestFirst(all []Volume, candidates []Reclaimed) {
 	if i := slices.IndexFunc(candidates, func(r Reclaimed) bool { return r.Snapshot.Kind != Scheduled }); i >= 0 {
 		candidates = candidates[:i]
 	}
+	if len(candidates) == 0 {
+		return
+	}
 
 	usage := p.historyUsages(p.root, all)
 	slices.SortStableFunc(candidates, func(a, b Reclaimed) int {

@@ -76,7 +76,7 @@ func (p *Pool) replaceLive(ctx context.Context, id string, t tempImage, source, 
 	if err != nil {
 		return err
 	}
-	return removeIfExists(filepath.Join(dir, damagedFile))
+	return errors.Join(removeIfExists(filepath.Join(dir, damagedFile)), p.resume(dir))
 }
 
 // keepLive takes the snapshot keepAs of a live image that is about to be replaced. The caller holds the volume's lock.

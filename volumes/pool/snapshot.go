@@ -53,6 +53,8 @@ type Snapshot struct {
 	Deployment string `json:",omitempty"`
 	Index      uint64 `json:",omitempty"`
 
+	Protection Protection `json:",omitempty"`
+
 	// Replace makes a new snapshot take the place of one with its name, which is deleted only once the image is ready.
 	Replace bool `json:"-"`
 }
@@ -181,7 +183,7 @@ func (p *Pool) describeLocked(dir string, s Snapshot) (Snapshot, error) {
 	if s.permanent() {
 		p.outdateLocked()
 	}
-	p.exhausted = time.Time{}
+	p.exhausted, p.examinedFree = time.Time{}, 0
 	s.Seq = 1
 	if len(all) > 0 {
 		s.Seq = all[len(all)-1].Seq + 1
@@ -215,7 +217,7 @@ func (p *Pool) Snapshot(ctx context.Context, id string, s Snapshot) (Snapshot, e
 		err = checkUnused(dir, s.Name)
 	}
 	if err == nil {
-		err = p.checkHeadroom(ctx)
+		err = p.checkRoom(ctx, s)
 	}
 	if err != nil {
 		return s, err

@@ -167,7 +167,8 @@ type Reclaimed struct {
 }
 
 // Maintain grows the pool ahead of demand. If its headroom is in use nevertheless, Maintain deletes scheduled snapshots
-// and then the bases of deltas, and returns them. It must be called again after MaintainInterval.
+// and then the bases of deltas, and returns them. Protected snapshots come last, and it may halt a volume for one. It
+// must be called again after MaintainInterval.
 func (p *Pool) Maintain(ctx context.Context) (deleted []Reclaimed, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -200,8 +201,16 @@ func (p *Pool) Maintain(ctx context.Context) (deleted []Reclaimed, err error) {
 		deleted = append(deleted, revoked...)
 	}
 
-	err = errors.Join(listErr, err)
-	if short && err == nil && !hasReaders {
+	hasProtected := len(protectedSnapshots(all)) > 0
+	if short && hasProtected {
+		given, defendErr := p.defendLocked(all)
+		deleted, err = append(deleted, given...), errors.Join(err, defendErr)
+	} else {
+		p.examinedFree = 0
+	}
+
+	err = errors.Join(listErr, err, p.resumeLocked(ctx, short))
+	if short && err == nil && !hasReaders && !hasProtected {
 		p.exhausted = time.Now()
 	}
 	p.warning.Store(warning(short, growErr))
@@ -285,6 +294,7 @@ func expendable(all []Volume) []Reclaimed {
 		for i, s := range v.Snapshots {
 			switch {
 			case !v.Primary && !replicated && i == len(v.Snapshots)-1: // the only copy on this node
+			case v.protects(s): // see defendLocked
 			case s.Kind == Scheduled:
 				history = append(history, Reclaimed{v.ID, s})
 			case s.Kind == Base && (v.Mounted || s.Name != current.Name): // keeps a replica's copy and a sealed state

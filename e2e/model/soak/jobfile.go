@@ -24,7 +24,6 @@ update {
   max_parallel      = [[.MaxParallel]]
   canary            = [[if .Canary]]1[[else]]0[[end]]
   auto_revert       = true
-  [[if eq .ID "ledger"]]snapshot = ["` + ledgerVolume + `"][[end]]
   min_healthy_time  = "1s"
   healthy_deadline  = "[[if .Broken]]4s[[else]]15m[[end]]"
   progress_deadline = "[[if .Broken]]6s[[else]]20m[[end]]"

@@ -16,6 +16,8 @@ func OfSnapshot(u state.UpdateSnapshot) string {
 	switch {
 	case u.Taken():
 		return fmt.Sprintf("took snapshot %s of volume %s", u.Name, volume)
+	case u.Waived:
+		return fmt.Sprintf("takes no snapshot of volume %s, whose update snapshots are turned off", volume)
 	case u.Error == "":
 		return "waits for a snapshot of volume " + volume
 	case u.Optional:

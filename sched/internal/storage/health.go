@@ -116,6 +116,7 @@ func (i inspector) inspect() {
 	}
 	i.inspectLastFailover()
 	i.inspectDamage()
+	i.inspectHalt()
 	i.inspectInstant()
 }
 

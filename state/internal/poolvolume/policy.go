@@ -27,6 +27,10 @@ type VolumePolicy struct {
 	Snapshots     []SnapshotSchedule `json:",omitempty"`
 	// MaxLoss is nil for the default, see LossLimit. From level 5 on.
 	MaxLoss *time.Duration `json:",omitempty"`
+	// NoSchedule turns off the DefaultSchedule of a volume without Snapshots. From level 8 on.
+	NoSchedule bool `json:",omitempty"`
+	// NoUpdateSnapshots lets updates proceed without a snapshot of the volume. From level 8 on.
+	NoUpdateSnapshots bool `json:",omitempty"`
 }
 
 // SnapshotSchedule takes snapshots at an interval or on a cron schedule, and keeps the newest.
@@ -34,6 +38,23 @@ type SnapshotSchedule struct {
 	Every time.Duration `json:",omitempty"`
 	Cron  string        `json:",omitempty"` // evaluated in UTC
 	Keep  int           `json:",omitempty"`
+}
+
+// DefaultSchedule returns the schedule of a volume that states none: daily, for a week.
+func DefaultSchedule() SnapshotSchedule { return SnapshotSchedule{Every: 24 * time.Hour, Keep: 7} }
+
+// Union returns the schedules that keep all snapshots of current and of added, as far as their number allows.
+func Union(current, added []SnapshotSchedule) []SnapshotSchedule {
+	all := slices.Clone(current)
+	for _, s := range added {
+		i := slices.IndexFunc(all, func(o SnapshotSchedule) bool { return o.Every == s.Every && o.Cron == s.Cron })
+		if i >= 0 {
+			all[i].Keep = max(all[i].Keep, s.Keep)
+		} else if len(all) < maxSchedules {
+			all = append(all, s)
+		}
+	}
+	return all
 }
 
 // Interval returns the time between the starts of two transfers to a replica.

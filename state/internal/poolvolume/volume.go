@@ -126,6 +126,9 @@ type PoolStatus struct {
 	Grows bool `json:",omitempty"` // PoolVolume.Grows, as the node has stored it with the image
 	// GrowthRefused is a Refused constant while the primary should grow the volume and cannot.
 	GrowthRefused string `json:",omitempty"`
+	// HaltedFor names the snapshot of an update for which the primary has stopped the volume's tasks, because the pool
+	// has no space for more changes. From level 8 on.
+	HaltedFor string `json:",omitempty"`
 }
 
 // PoolMove is a planned change of the primary node, which loses no data.

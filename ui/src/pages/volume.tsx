@@ -162,9 +162,10 @@ function Users({ users }: { users: VolumeUser[] }) {
 }
 
 function Details({ volume: v }: { volume: VolumeView }) {
-  const schedules = (v.Pool?.Policy.Snapshots ?? []).map(
+  const schedules = (v.Schedules ?? []).map(
     (s) => `${s.Cron ? `${s.Cron} UTC` : `every ${formatDuration((s.Every ?? 0) / 1e6)}`}, keep ${s.Keep}`,
   );
+  if (v.Pool?.Policy.NoUpdateSnapshots) schedules.push("none before updates");
   const properties: [string, string | undefined][] = [
     ["Type", formatType(v)],
     [v.Pool ? "Primary node" : "Node", v.NodeName ?? v.NodeNames?.join(", ")],

@@ -7,8 +7,8 @@ import type { SnapshotSchedule, VolumeView } from "../types";
 import { namespaceOf, volumePath, volumeURL } from "./common";
 
 const hour = 3600e9;
-const schedules: Record<string, { label: string; snapshots: Partial<SnapshotSchedule>[]; flag?: string }> = {
-  none: { label: "None", snapshots: [] },
+const schedules: Record<string, { label: string; snapshots: Partial<SnapshotSchedule>[]; flag: string }> = {
+  none: { label: "None", snapshots: [], flag: "none" },
   hourly: { label: "Every hour, keep 24", snapshots: [{ Every: hour, Keep: 24 }], flag: "every=1h,keep=24" },
   daily: { label: "Every day, keep 7", snapshots: [{ Every: 24 * hour, Keep: 7 }], flag: "every=24h,keep=7" },
 };
@@ -30,10 +30,11 @@ export function CreateVolume({ namespace }: { namespace: string }) {
   const pool = v.type === "pool";
   const source = v.type === "nfs" && v.source.trim();
   const capacityProblem = v.capacity.trim() !== "" && capacity < 16 && "Enter at least 16MiB.";
-  const flag = v.schedule !== initial.schedule && (schedule.flag ?? "none");
+  const flag = v.schedule !== initial.schedule && schedule.flag;
   const run = async () => {
     // Without a policy, the cluster applies its defaults, and also accepts a node that has no storage pool.
-    const Policy = flag || +v.replicas > 0 ? { Replicas: +v.replicas, Snapshots: schedule.snapshots } : undefined;
+    const snapshots = v.schedule === "none" ? { NoSchedule: true } : { Snapshots: schedule.snapshots };
+    const Policy = flag || +v.replicas > 0 ? { Replicas: +v.replicas, ...snapshots } : undefined;
     const settings = pool ? { CapacityMaxMB: capacity, Policy } : source ? { Type: "nfs", Source: source } : {};
     await write(query("v1/volumes", { namespace }), { Name: name, ...settings });
     navigate(volumeURL({ Name: name, Namespace: namespace }));
@@ -93,7 +94,7 @@ export function VolumeSettings({ volume }: { volume: VolumeView }) {
     namespace: namespaceOption(namespaceOf(volume)),
     capacity: setsCapacity && !shrinks && exactSize(capacity),
     replicas: +v.replicas !== had && v.replicas,
-    snapshot: schedule && (schedule.flag ?? "none"),
+    snapshot: schedule?.flag,
   });
   return (
     <DialogForm
@@ -118,7 +119,7 @@ export function VolumeSettings({ volume }: { volume: VolumeView }) {
           {+v.replicas === 0 && ` If node ${volume.NodeName} then fails, all data of the volume is lost.`}
         </p>
       )}
-      {schedule && Policy.Snapshots && (
+      {schedule && volume.Schedules && (
         <p>This replaces the current schedules. Their snapshots remain until you delete them or the pool is full.</p>
       )}
       <p>If a job's volume block states one of these settings, its next run applies that again.</p>

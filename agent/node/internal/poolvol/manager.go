@@ -188,6 +188,7 @@ func (m *Manager) measureLoop(ctx context.Context) {
 
 func (m *Manager) maintainLoop(ctx context.Context) {
 	var warning, lastErr string
+	var halted map[string]bool
 	for pause.For(ctx, m.pool.MaintainInterval()) == nil {
 		deleted, err := m.pool.Maintain(ctx)
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "maintain the storage pool", err)
@@ -199,6 +200,7 @@ func (m *Manager) maintainLoop(ctx context.Context) {
 		if len(deleted) > 0 {
 			m.interruptReaders()
 		}
+		halted = m.followHalts(halted)
 
 		if text := errorText(err); text != lastErr {
 			lastErr = text

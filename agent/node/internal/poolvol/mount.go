@@ -79,19 +79,22 @@ func (m *Manager) mountUse(ctx context.Context, request runtime.VolumeUse) (path
 	return u.Path, err
 }
 
-// CheckUse returns an error if the pool has freed the snapshot that an allocation reads. The runtime then fails it.
+// CheckUse returns an error if the pool has freed the snapshot that an allocation reads, or has halted its
+// volume. The runtime then fails it.
 func (m *Manager) CheckUse(request runtime.VolumeUse) error {
 	if u, ok := m.uses.find(request); ok && u.Snapshot {
 		return m.pool.CheckSnapshotMount(u.ID, u.AllocID)
+	} else if ok && u.Path != "" {
+		return m.checkHalted(u.ID)
 	}
 	return nil
 }
 
 // interruptReaders restarts the tasks whose snapshot has been freed, so that they fail without waiting for their exit.
 func (m *Manager) interruptReaders() {
-	for _, u := range m.Uses() {
-		if m.CheckUse(u) != nil {
-			m.cfg.Restart(u, fmt.Sprintf("the snapshot of volume %q is unreadable", u.Name))
+	for _, u := range m.uses.list() {
+		if u.Snapshot && m.CheckUse(u.VolumeUse) != nil {
+			m.cfg.Restart(u.VolumeUse, fmt.Sprintf("the snapshot of volume %q is unreadable", u.Name))
 		}
 	}
 }
@@ -127,7 +130,7 @@ func (m *Manager) byKeyLocked(key string) *volume {
 func (v *volume) checkUsable(u use) error {
 	switch a := v.assignment; {
 	case !u.Snapshot:
-		return cmp.Or(v.checkWritable(), v.checkSettled())
+		return cmp.Or(v.checkWritable(), v.checkSettled(), v.m.checkHalted(v.id))
 	case a == nil || a.Role == state.PoolPrimary:
 		return v.checkPrimary()
 	case a.Role != state.PoolReplica || !v.status.Ready || v.status.Generation != a.Generation:

@@ -213,6 +213,7 @@ func (w *worker) describe() {
 	w.status.Generation, w.status.Keeps, w.status.Unit = 0, nil, w.record.Unit
 	w.status.CapacityMB = cmp.Or(w.status.CapacityMB, w.disk.Capacity>>20)
 	w.status.SnapshotsMB, w.status.Grows = w.pool.SnapshotSpace(w.id)>>20, w.record.Grows
+	w.status.HaltedFor = w.pool.HaltedFor(w.id)
 	if w.hasData() && !w.status.Missing {
 		w.status.Generation = w.record.Generation
 	}

@@ -135,6 +135,7 @@ type namespaceSchedules struct {
 func (m *Manager) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer panics.Wait(&wg)
+	wg.Go(func() { m.retainUpdates(ctx) })
 
 	all := map[string]*namespaceSchedules{}
 	for {

@@ -12,7 +12,8 @@ import (
 	"github.com/drover-io/drover/volumes/pool"
 )
 
-// keepUpdateSnapshots is how many snapshots the deployments of one job leave on a volume.
+// keepUpdateSnapshots is how many snapshots the deployments of one job leave on a volume, unless the request states
+// a limit.
 const keepUpdateSnapshots = 3
 
 // takeForUpdate takes the snapshots of a unit for a deployment, and then deletes the job's surplus ones.
@@ -27,7 +28,7 @@ func (m *Manager) takeForUpdate(ctx context.Context, req *api.VolumeDataRequest)
 
 		for i, s := range taken {
 			out = append(out, api.VolumeSnapshot{ID: s.ID, Name: s.Name, Time: s.Time.UnixNano(), PoolID: ids[i]})
-			if err := m.pruneUpdateSnapshots(ctx, ids[i], s, strings.Fields(req.Keep)); err != nil {
+			if err := m.pruneUpdateSnapshots(ctx, ids[i], s, req); err != nil {
 				m.Log.Warn("cannot delete the snapshots of earlier updates", "volume", req.Key, "error", err)
 			}
 		}
@@ -66,11 +67,15 @@ func (m *Manager) replaceUpdateSnapshots(ctx context.Context, req *api.VolumeDat
 
 	// The name may belong to a user, to a purged job or to a job in another namespace.
 	name := numbered(req.Snapshot, others)
-	taken, err := p.SnapshotAll(ctx, ids, pool.Snapshot{
+	like := pool.Snapshot{
 		Name: name, Kind: pool.Scheduled, Schedule: "updates of " + req.Job,
 		Deployment: req.Deployment, Index: req.Index,
 		Replace: slices.ContainsFunc(earlier, func(s pool.Snapshot) bool { return s.Name == name }),
-	})
+	}
+	if req.Limit > 0 { // the version may start before an assignment lists the snapshot
+		like.Protection = pool.Pinned
+	}
+	taken, err := p.SnapshotAll(ctx, ids, like)
 
 	for i, s := range earlier {
 		if err == nil && s.Name != "" && s.Name != name {
@@ -81,9 +86,10 @@ func (m *Manager) replaceUpdateSnapshots(ctx context.Context, req *api.VolumeDat
 }
 
 // pruneUpdateSnapshots deletes those of a job's snapshots that the newest one makes surplus. Names that come first in
-// keep are deleted last, and the others from the oldest on. A late request spares those of later requests.
-func (m *Manager) pruneUpdateSnapshots(ctx context.Context, id string, newest pool.Snapshot, keep []string) error {
-	p := m.Pools.Pool()
+// req.Keep are deleted last, and the others from the oldest on. A late request spares those of later requests.
+func (m *Manager) pruneUpdateSnapshots(ctx context.Context, id string, newest pool.Snapshot,
+	req *api.VolumeDataRequest) error {
+	p, keep := m.Pools.Pool(), strings.Fields(req.Keep)
 	v, err := p.Volume(ctx, id)
 	older := slices.DeleteFunc(byTime(v.Snapshots), func(s pool.Snapshot) bool {
 		return s.Kind != pool.Scheduled || s.Schedule != newest.Schedule || s.ID == newest.ID || s.Index > newest.Index
@@ -98,7 +104,7 @@ func (m *Manager) pruneUpdateSnapshots(ctx context.Context, id string, newest po
 	slices.Reverse(older)
 	slices.SortStableFunc(older, func(a, b pool.Snapshot) int { return cmp.Compare(rank(a), rank(b)) })
 
-	for _, s := range older[min(len(older), keepUpdateSnapshots-1):] {
+	for _, s := range older[min(len(older), cmp.Or(max(req.Limit, 0), keepUpdateSnapshots)-1):] {
 		if e := p.DeleteSnapshot(ctx, id, s.Name); e != nil && !errors.Is(e, pool.ErrNotFound) {
 			err = errors.Join(err, fmt.Errorf("snapshot %s: %w", s.Name, e))
 		}

@@ -11,6 +11,11 @@ import (
 func limitDamageReport(s *state.PoolStatus, level int) {
 	unit := s.Unit[:min(len(s.Unit), state.MaxPoolVolumes)]
 	s.Unit, s.Repaired = nil, clip(s.Repaired, maxNameBytes)
+	s.HaltedFor = clip(s.HaltedFor, maxNameBytes)
+	if level < feature.DefaultSnapshots {
+		s.HaltedFor = ""
+	}
+
 	if level < feature.PoolDamage {
 		s.DiskFailed, s.Damaged, s.Unrepairable = false, false, false
 		s.Repaired, s.Mismatch, s.NearlyFull = "", false, false
@@ -27,5 +32,5 @@ func limitDamageReport(s *state.PoolStatus, level int) {
 func damageDiffers(a, b *state.PoolStatus) bool {
 	return a.DiskFailed != b.DiskFailed || a.Damaged != b.Damaged || a.Unrepairable != b.Unrepairable ||
 		a.Repaired != b.Repaired || a.Mismatch != b.Mismatch || !slices.Equal(a.Unit, b.Unit) ||
-		a.SnapshotsMB != b.SnapshotsMB
+		a.SnapshotsMB != b.SnapshotsMB || a.HaltedFor != b.HaltedFor
 }

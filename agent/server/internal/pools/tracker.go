@@ -44,6 +44,7 @@ type Tracker struct {
 	cachedAt [4]uint64 // restore generation and indexes of the volumes, nodes and quotas in cached
 	cached   map[string][]api.PoolAssignment
 	ceilings ceilings
+	needed   neededSnapshots
 }
 
 type nodeReport struct {
@@ -280,6 +281,7 @@ func (t *Tracker) Response(snap *state.Snapshot, nodeID string) *api.PoolSyncRes
 		}
 	}
 	t.ceilings.grant(volumes)
+	t.needed.complete(snap, volumes)
 	t.mu.Unlock()
 	return &api.PoolSyncResponse{RestoreGeneration: snap.Generation(), Index: snap.Index(), Digest: digest(volumes),
 		Volumes: volumes}

@@ -196,3 +196,23 @@ func TestMoveOfASingletonWhoseUpdateFitsOnlyOnTheTarget(t *testing.T) {
 	w.answerPreparations(state.PreparationStatus{Ready: true})
 	w.wantVersionOn("b", 1)
 }
+
+// takeSnapshots records the snapshots that are due for updates, unless a job lists volumes in update.snapshot.
+func (w *world) takeSnapshots() {
+	for j := range w.snap().Jobs() {
+		due := w.snap().DueSnapshots(j)
+		if len(due) == 0 || len(j.SnapshotUses()) > 0 {
+			continue
+		}
+
+		u, v := due[0], w.snap().Volume(due[0].Volume)
+		if w.snap().PrimaryFault(v) != "" {
+			continue
+		}
+
+		u.ID, u.Time, u.Generation = fmt.Sprint(w.index), w.now, v.Pool.Generation
+		u.AfterStop = len(w.snap().PrimaryWriters(v)) == 0
+		w.must(state.RecordSnapshots{Term: w.snap().LeadTerm(), Namespace: j.Namespace, JobID: j.ID,
+			JobVersion: j.Version, Volume: u.Volume, Taken: []state.UpdateSnapshot{u}, Time: w.now})
+	}
+}

@@ -218,6 +218,7 @@ func (w *world) sortedNodes() (nodes []*node) {
 func (w *world) round() {
 	w.now += int64(time.Millisecond)
 	w.schedule()
+	w.takeSnapshots()
 	for _, n := range w.sortedNodes() {
 		if !n.dead {
 			w.receive(n)

@@ -1,4 +1,4 @@
-// Package updatesnap is the leader's loop that takes the snapshots of update.snapshot. It sends a request to a volume's
+// Package updatesnap is the leader's loop that takes the snapshots before updates. It sends a request to a volume's
 // primary node for each of state.Snapshot.DueSnapshots, and records the result in the job's rollout.
 //
 // It keeps nothing that a new leader would need. A node replaces a deployment's snapshot only for a request of a higher

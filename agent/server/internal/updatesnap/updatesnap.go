@@ -227,7 +227,8 @@ func (c Config) take(ctx context.Context, snap *state.Snapshot, j *state.Job,
 		Key: u.Volume, PoolID: v.Pool.ID, Generation: v.Pool.Generation, Action: api.VolumeUpdateSnapshot,
 		Snapshot: u.Name, Job: j.Namespace + "/" + j.ID, Index: snap.Index(),
 		Deployment: fmt.Sprintf("%s %d %d", j.DeploymentID(), j.SubmitTime, snap.Generation()),
-		Keep:       strings.Join(mostValuable(snap, j, u.Volume), " "),
+		Keep:       strings.Join(mostValuable(snap, j, u.Volume, snap.Date(c.Now())), " "),
+		Limit:      limit(snap),
 		Except:     strings.Join(settledVolumes(j.Rollout), " "),
 	})
 	if err != nil {

@@ -95,9 +95,9 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 	s.VolumeReplicas = f.Int("volume-replicas", 0, "`number` of copies of the volume on other nodes")
 
 	f.StringSliceVar(&s.Snapshots, "snapshot", nil,
-		"take a snapshot of the pool `volume` before each update (repeatable)")
+		"take a snapshot of another job's `volume` before each update (repeatable)")
 	f.StringSliceVar(&s.RemoveSnapshots, "remove-snapshot", nil,
-		"stop taking snapshots of the `volume` before updates (repeatable)")
+		"stop taking snapshots of another job's `volume` (repeatable)")
 	s.RevertData = f.Bool("revert-data", false,
 		"restore the job's own volumes if a new version never becomes ready; --revert-data=false turns it off")
 	f.Func("auto-update", "deploy a newer image once its tag has not moved for a `duration`, such as 72h",

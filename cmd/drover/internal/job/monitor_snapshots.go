@@ -18,7 +18,7 @@ func (m *versionMonitor) printSnapshots(r *state.Rollout) {
 			continue
 		}
 
-		waits := !u.Taken() && u.Error == ""
+		waits := !u.Taken() && u.Error == "" && !u.Waived
 		if waits || undoname.IsComplete(u.Name) { // a restore reports the snapshot of the contents that it replaces
 			continue
 		}

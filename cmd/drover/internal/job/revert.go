@@ -34,7 +34,7 @@ differs from the current version in more than its counts. If there is none, it i
 the newest with which a group served. For a job without deployments, such as a
 batch job, it is the newest that is not known to have failed.
 
-With --data, the pool volumes in update.snapshot return to their contents from
+With --data, the job's pool volumes return to their contents from
 before the update, and the jobs that use them stop meanwhile. Later writes are kept
 only in a snapshot. The default is then the version that served before the latest
 update, even if a rollback has brought it back without its data. The command always

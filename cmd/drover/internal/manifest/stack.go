@@ -167,7 +167,7 @@ change is atomic. Use "drover stack status" to list the versions.
 The command first lists what changes besides the images, such as volumes, host names
 and secrets. If it lists anything on a terminal, it then prompts.
 
-With --data, the pool volumes in update.snapshot are restored too, as described for
+With --data, the stack's pool volumes are restored too, as described for
 "drover job revert".
 
 The command monitors the jobs until they are running. Interrupting it does not

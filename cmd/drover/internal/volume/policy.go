@@ -37,7 +37,7 @@ func addPolicyFlags(cmd *cobra.Command) *policyFlags {
 	fs.StringVar(&f.maxLoss, "max-loss", "",
 		"longest period of writes that an automatic failover may lose (default: twice the interval plus 1m)")
 	fs.StringArrayVar(&f.snapshots, "snapshot", nil,
-		`snapshot schedule, such as "every=1h,keep=24" or "cron=0 3 * * *,keep=14", or "none" (repeatable)`)
+		`schedule in place of the daily one: "every=1h,keep=24", "cron=0 3 * * *,keep=14" or "none" (repeatable)`)
 	return f
 }
 

@@ -42,7 +42,19 @@ func poolFields(v *api.VolumeView) []string {
 		fields = append(fields, "Replication", "asynchronous, every "+sentence.Duration(p.Policy.Interval()))
 	}
 	return append(fields, "Possible Loss", humanize.OrDash(r.LossText), "Failover", r.FailoverText,
-		"Snapshots", formatSchedules(p.Policy.Snapshots))
+		"Snapshots", describeSnapshots(v))
+}
+
+// describeSnapshots says when the snapshots of a pool volume are taken.
+func describeSnapshots(v *api.VolumeView) string {
+	schedules := v.Schedules
+	if schedules == nil { // a server below level 8 has no default
+		schedules = v.Pool.Policy.Snapshots
+	}
+	if v.Pool.Policy.NoUpdateSnapshots {
+		return formatSchedules(schedules) + "; none before updates"
+	}
+	return formatSchedules(schedules)
 }
 
 func formatUsage(p *state.PoolVolume) string {

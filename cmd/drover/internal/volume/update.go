@@ -40,6 +40,8 @@ A CSI volume accepts only --capacity, and a directory or a named volume only --b
 		ValidArgsFunction: completeVolumes(a),
 	}
 	settings, backup := addSettingFlags(cmd), addBackupFlag(cmd)
+	updateSnapshots := cmd.Flags().Bool("update-snapshots", true,
+		"take a snapshot before each update; --update-snapshots=false lets updates proceed without one")
 	detach := cmd.Flags().BoolP("detach", "d", false, "return without waiting for the volume to grow")
 	cmd.RunE = a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 		req, err := settings()
@@ -47,6 +49,9 @@ A CSI volume accepts only --capacity, and a directory or a named volume only --b
 			return err
 		}
 		req.Backup = backup()
+		if cmd.Flags().Changed("update-snapshots") {
+			req.UpdateSnapshots = updateSnapshots
+		}
 		if req == (api.VolumeUpdateRequest{}) {
 			return errors.New("nothing to change: specify a setting, such as --capacity or --replicas")
 		}

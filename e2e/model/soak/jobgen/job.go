@@ -46,7 +46,7 @@ type Group struct {
 	FailOnTimeout   bool // with a max_run_duration that is never reached
 	ImmediateAccess bool
 	Snapshots       bool // update.snapshot lists its pool volumes
-	RevertData      bool // with Snapshots
+	RevertData      bool // if it has pool volumes
 	OnFailure       bool // restart.on_failure, update.no_fallback, and a start period in its probes
 	DockerDNS       bool // its services also have an alias, and the networks of a Compose project
 	OnlyTCP         bool // its port blocks set a protocol

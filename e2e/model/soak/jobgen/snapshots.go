@@ -17,11 +17,13 @@ func setSnapshots(e *editor) {
 
 func (f *file) snapshots(g *Group) {
 	listed := slices.DeleteFunc(slices.Clone(g.Volumes), func(name string) bool { return !InPool(name) })
-	if !g.Snapshots || len(listed) == 0 || f.job.Type != "service" || g.Update == AllAtOnce {
+	if len(listed) == 0 || f.job.Type != "service" || g.Update == AllAtOnce {
 		return
 	}
 
-	f.line(`snapshot = ["%s"]`, strings.Join(listed, `", "`))
+	if g.Snapshots { // the list changes nothing for a group's own volumes
+		f.line(`snapshot = ["%s"]`, strings.Join(listed, `", "`))
+	}
 
 	// Without auto_revert, a failed version would be rolled back only if it has started and was never ready.
 	f.lineIf(g.RevertData && g.AutoRevert, "revert_data = true")

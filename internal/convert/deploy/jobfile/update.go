@@ -32,7 +32,7 @@ func (e *editor) editUpdate() error {
 	old := e.group.Update
 	listed := old.SnapshotVolumes()
 	for _, name := range without(e.RemoveSnapshots, listed) {
-		e.warnf("job %q takes no snapshot of volume %q, so there is none to remove", e.job.ID, name)
+		e.warnf("job %q does not list volume %q with --snapshot, so there is nothing to remove", e.job.ID, name)
 	}
 
 	revertData := old.RevertData
@@ -41,12 +41,18 @@ func (e *editor) editUpdate() error {
 		e.setUpdate("revert_data", revertData, !revertData)
 	}
 
-	added := slices.Concat(e.Snapshots, e.newPoolVolumes)
-	if revertData && !old.RevertData {
+	// From level 8 on, the cluster takes snapshots of the job's own volumes without a list.
+	added, needsList := e.Snapshots, e.level < feature.DefaultSnapshots
+	if needsList {
+		added = slices.Concat(added, e.newPoolVolumes)
+	}
+	if needsList && revertData && !old.RevertData {
 		added = append(added, e.writtenPoolVolumes()...)
 	}
+
 	volumes := without(slices.Compact(slices.Sorted(slices.Values(slices.Concat(listed, added)))), e.RemoveSnapshots)
-	if revertData && len(volumes) == 0 {
+	hasOwn := !needsList && (len(e.group.Volumes) > 0 || e.Volume != "")
+	if revertData && len(volumes) == 0 && !hasOwn {
 		return errors.New("--revert-data needs the snapshot of a pool volume\n  Add --volume or --snapshot, or " +
 			"turn it off with --revert-data=false")
 	}

@@ -25,8 +25,9 @@ func TestNewVolumeIsListed(t *testing.T) {
 		req  deploy.JobGenerateRequest
 		want string
 	}{
-		{deploy.JobGenerateRequest{Level: state.MaxLevel}, "shop-data"},
-		{deploy.JobGenerateRequest{Level: state.MaxLevel, Unpooled: true}, ""},
+		{deploy.JobGenerateRequest{Level: state.MaxLevel}, ""},
+		{deploy.JobGenerateRequest{Level: feature.UpdateSnapshots}, "shop-data"},
+		{deploy.JobGenerateRequest{Level: feature.UpdateSnapshots, Unpooled: true}, ""},
 		{deploy.JobGenerateRequest{Level: feature.UpdateSnapshots - 1}, ""},
 	} {
 		c.req.Name, c.req.Settings = "shop", settings{Image: "shop:1", Volume: "/data"}
@@ -58,17 +59,17 @@ func TestUpdateSettingsAreKeptAndRemoved(t *testing.T) {
 	original := v.Submission.Source
 
 	step(settings{Snapshots: []string{"db", "db"}}, "db")
-	step(settings{RevertData: new(true), AutoUpdate: new(72 * time.Hour)}, "db shop-data")
-	u := step(settings{Image: "shop:1"}, "db shop-data")
+	step(settings{RevertData: new(true), AutoUpdate: new(72 * time.Hour)}, "db")
+	u := step(settings{Image: "shop:1"}, "db")
 	if !u.RevertData || u.NewerImages != state.NewerImagesAuto || u.ImageAge != 72*time.Hour {
 		t.Errorf("a later deployment has %+v", u)
 	}
-	if u = step(settings{AutoUpdate: new(time.Duration)}, "db shop-data"); u.ImageAge != 0 {
+	if u = step(settings{AutoUpdate: new(time.Duration)}, "db"); u.ImageAge != 0 {
 		t.Errorf("image_age is %s", u.ImageAge)
 	}
 
-	step(settings{RemoveSnapshots: []string{"db"}, RemoveAutoUpdate: true}, "shop-data")
-	step(settings{RemoveSnapshots: []string{"shop-data"}, RevertData: new(false)}, "")
+	step(settings{RemoveSnapshots: []string{"db"}, RemoveAutoUpdate: true}, "")
+	step(settings{RevertData: new(false)}, "")
 	if v.Submission.Source != original {
 		t.Errorf("the file is now:\n%s\nwant:\n%s", v.Submission.Source, original)
 	}

@@ -1,0 +1,44 @@
+package pools
+
+import (
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/snaprestore"
+	"github.com/drover-io/drover/state"
+)
+
+// neededSnapshots caches snaprestore.Needed, which reads all jobs.
+type neededSnapshots struct {
+	at       [3]uint64 // restore generation, and indexes of the jobs and the volumes
+	byVolume map[string][]snaprestore.Need
+}
+
+// complete adds the default schedule and the retention of update snapshots to a node's assignments.
+//
+// A change of a job does not end the node's request, so it arrives with the next one, within seconds. The node pins a
+// new snapshot by itself until then.
+func (n *neededSnapshots) complete(snap *state.Snapshot, assignments []api.PoolAssignment) {
+	if snap.Level() < feature.DefaultSnapshots || len(assignments) == 0 {
+		return
+	}
+	if at := [3]uint64{snap.Generation(), snap.JobsIndex(), snap.VolumesIndex()}; n.byVolume == nil || at != n.at {
+		n.byVolume, n.at = snaprestore.Needed(snap), at
+	}
+
+	for i := range assignments {
+		a := &assignments[i]
+		if a.Role != state.PoolPrimary {
+			continue
+		}
+
+		a.Policy.Snapshots = snap.Schedules(&a.Policy)
+		a.Updates = &api.UpdateRetention{MaxAge: state.UpdateSnapshotAge}
+		for _, need := range n.byVolume[a.Key] {
+			if need.IsOpen {
+				a.Updates.Pinned = append(a.Updates.Pinned, need.ID)
+			} else {
+				a.Updates.Needed = append(a.Updates.Needed, need.ID)
+			}
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package storage
+
+import (
+	"fmt"
+
+	"github.com/drover-io/drover/internal/snaprestore"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// inspectHalt reports a volume whose tasks its node has stopped to keep the snapshot of an update.
+func (i inspector) inspectHalt() {
+	m := i.v.Pool.Primary()
+	if m == nil || m.Status.HaltedFor == "" {
+		return
+	}
+
+	name := m.Status.HaltedFor
+	var suggestions []state.Suggested
+	if j := snaprestore.JobOf(i.snap, i.v.Key(), name); j != nil && j.Namespace == i.v.Namespace {
+		suggestions = append(suggestions, state.Suggested{
+			Text:    "Return to the version and the data from before the update",
+			Command: snaprestore.RevertCommand(j, snaprestore.Command),
+		})
+	}
+	suggestions = append(suggestions, state.Suggested{
+		Text:    "Or give up the earlier data, and let the update continue",
+		Command: suggest.Command("volume snapshot delete", i.v.Namespace, i.v.Name, name),
+	})
+
+	i.problem("an update has run out of space", fmt.Sprintf("The storage pool of node %s cannot hold more changes "+
+		"together with snapshot %s, so the volume's tasks were stopped. They start again once the pool has space.",
+		i.nodeName(i.v.NodeID), name), suggestions...)
+}
