@@ -53,7 +53,35 @@ func upgradeDrills() []drill {
 	latest.prepare = inOrder(prepareServing, prepareSharedAddresses, atLevel(4))
 	latest.finish = inOrder(atLevel(state.MaxLevel), checkOwnAddresses, checkUpgradedServing)
 
-	return []drill{open, serving, latest}
+	directories := serving
+	directories.name = "upgrade-directories"
+	directories.released = released.Level7
+	directories.prepare = inOrder(prepareServing, atLevel(7), createDirectory)
+	directories.finish = inOrder(atLevel(state.MaxLevel), convertDirectory, checkUpgradedServing)
+
+	return []drill{open, serving, latest, directories}
+}
+
+// createDirectory creates a volume without a size, which is a directory below level 8.
+func createDirectory(ctx context.Context, r *rig) error {
+	return r.bed.Nodes[0].Do(ctx, "volume", "create", "files", "--node", r.bed.Nodes[r.drill.servers].Name)
+}
+
+// convertDirectory checks that the upgrade has left that directory alone, and that it needs no size to be converted.
+func convertDirectory(ctx context.Context, r *rig) error {
+	n := r.bed.Nodes[0]
+	expect := func(volumeType string) step {
+		return func(ctx context.Context) error {
+			v, _, err := n.API.Volume(ctx, "files", api.QueryOptions{})
+			if err == nil && v.Type != volumeType {
+				err = fmt.Errorf("the volume has the type %s, want %s", v.Type, volumeType)
+			}
+			return err
+		}
+	}
+
+	convert := func(ctx context.Context) error { return n.Do(ctx, "volume", "convert", "files") }
+	return runSteps(ctx, expect(api.VolumeTypeCreated), convert, expect(api.VolumeTypePool))
 }
 
 // inOrder returns a function that runs the steps until one fails.

@@ -54,8 +54,9 @@ func DescribePreparation(snap *state.Snapshot, p *state.Preparation) string {
 	return fmt.Sprintf("node %s cannot prepare %s: %s", node, name, p.Status.Error)
 }
 
-// withObstacles adds to a condition why working tasks are not updated or restarted.
+// withObstacles adds to a condition why tasks are not updated or started again.
 func (s *survey) withObstacles(c state.JobCondition) state.JobCondition {
+	c.Summary = join(c.Summary, s.describeConversion())
 	c.Preparation = Awaited(s.snap, s.job)
 	switch p := c.Preparation; {
 	case p != nil && p.Status.Error != "":
