@@ -19,7 +19,7 @@ const (
 )
 
 // All returns the commits of all released versions, oldest first.
-func All() []string { return []string{Level2, Level3, Level4, Level5, Level6} }
+func All() []string { return []string{Level2, Level3, Level4, Level5, Level6, Level7} }
 
 // Binary returns the path of a released binary, dir/drover-<commit>, and builds it from git if it does not exist. The
 // working directory must be in the repository.
