@@ -167,15 +167,40 @@ func (a *alloc) mountVolumes(ctx context.Context, task string) (string, error) {
 		return EventSetupFailure, err
 	}
 
+
+	var inPool []VolumeUse
 	for _, key := range rec.taskVolumeKeys(rec.task(task)) {
-		use, needed := uses[key]
-		if !needed {
-			continue
+		switch use, needed := uses[key]; {
+		case !needed:
+		case use.Type == state.VolumeTypePool && use.Request.At == "":
+			inPool = append(inPool, use)
+		default:
+			if err := a.mountVolume(ctx, use); err != nil {
+				return mountFailure(use, err)
+			}
 		}
-		if err := a.mountVolume(ctx, use); err != nil {
-			return mountFailure(use, err)
+	}
+	return a.mountPoolVolumes(ctx, task, inPool)
+}
+
+// mountPoolVolumes mounts volumes at the same time, because each mostly waits for the disk. It returns errors like
+// mountVolumes.
+func (a *alloc) mountPoolVolumes(ctx context.Context, task string, uses []VolumeUse) (string, error) {
+	failures := make([]error, len(uses))
+	var mounting sync.WaitGroup
+	for i, use := range uses {
+		mounting.Go(func() {
+			if failures[i] = a.mountVolume(ctx, use); failures[i] == nil {
+				a.addHold(task, use.Key)
+			}
+		})
+	}
+	mounting.Wait()
+
+	for i, err := range failures {
+		if err != nil {
+			return mountFailure(uses[i], err)
 		}
-		a.addHold(task, key)
 	}
 	return "", nil
 }

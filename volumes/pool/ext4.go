@@ -97,7 +97,7 @@ func (*kernel) growMounted(image, dir string) error {
 	if err != nil {
 		return err
 	}
-	dev, err := refreshLoop(image)
+	dev, err := refreshLoop(image, dir)
 	if err != nil {
 		return err
 	}

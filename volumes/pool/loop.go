@@ -112,15 +112,9 @@ func findLoop(image string) *os.File {
 		if backing, _ := os.ReadFile(path); filepath.Base(strings.TrimSpace(string(backing))) != info.Name() {
 			continue
 		}
-		dev, err := openLoop(filepath.Base(filepath.Dir(filepath.Dir(path))), os.O_RDONLY)
-		if err != nil {
-			continue
-		}
-		status, err := unix.IoctlLoopGetStatus64(int(dev.Fd()))
-		if err == nil && status.Inode == st.Ino && status.Device == uint64(st.Dev) {
+		if dev := openLoopOf(filepath.Base(filepath.Dir(filepath.Dir(path))), uint64(st.Dev), st.Ino); dev != nil {
 			return dev
 		}
-		_ = dev.Close() // read-only
 	}
 	return nil
 }
@@ -187,9 +181,42 @@ func (*kernel) mounted(dir string) bool {
 	return errors.Is(err, unix.EIO) || err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
 
-// refreshLoop makes the loop device of an image adopt the image's size, and returns the open device.
-func refreshLoop(image string) (*os.File, error) {
-	dev := findLoop(image)
+// mountedLoop opens the loop device of an image that is mounted at dir, or returns nil. Unlike findLoop, it does not
+// take longer with every volume.
+func mountedLoop(image, dir string) *os.File {
+	var file, mount unix.Stat_t
+	if unix.Stat(image, &file) != nil || unix.Stat(dir, &mount) != nil {
+		return nil
+	}
+	number := uint64(mount.Dev)
+	link, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(number), unix.Minor(number)))
+	if err != nil || !strings.HasPrefix(filepath.Base(link), "loop") {
+		return nil
+	}
+	return openLoopOf(filepath.Base(link), uint64(file.Dev), file.Ino)
+}
+
+// openLoopOf opens a loop device if the file with a device and inode number backs it, or returns nil.
+func openLoopOf(name string, device, inode uint64) *os.File {
+	dev, err := openLoop(name, os.O_RDONLY)
+	if err != nil {
+		return nil
+	}
+	status, err := unix.IoctlLoopGetStatus64(int(dev.Fd()))
+	if err == nil && status.Inode == inode && status.Device == device {
+		return dev
+	}
+	_ = dev.Close() // read-only
+	return nil
+}
+
+// refreshLoop makes the loop device of an image that is mounted at dir adopt the image's size, and returns the open
+// device.
+func refreshLoop(image, dir string) (*os.File, error) {
+	dev := mountedLoop(image, dir)
+	if dev == nil {
+		dev = findLoop(image)
+	}
 	if dev == nil {
 		return nil, fmt.Errorf("loop device of %s: %w", image, ErrNotFound)
 	}

@@ -261,7 +261,7 @@ func (k *kernel) allocateImage(size int64) error {
 }
 
 func (k *kernel) growFileSystem(size int64) error {
-	dev, err := refreshLoop(k.image())
+	dev, err := refreshLoop(k.image(), k.mountPoint())
 	if err != nil {
 		return err
 	}

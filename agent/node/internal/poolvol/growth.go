@@ -292,10 +292,13 @@ func (v *volume) growBeforeStart(ctx context.Context) error {
 	return v.whileGrowing(ctx, func() error {
 		for { // one step may not be enough
 			g := v.makeRoom(ctx)
-			switch inUse := len(v.users()) > 0; {
-			case inUse && g.restarting:
+			if !g.needsRemount || g.remountErr != nil {
+				return nil
+			}
+
+			if inUse := len(v.users()) > 0; inUse && g.restarting {
 				return errors.New("it grows once the other tasks that use it have stopped")
-			case inUse || !g.needsRemount || g.remountErr != nil:
+			} else if inUse {
 				return nil
 			}
 

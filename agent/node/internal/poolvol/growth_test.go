@@ -62,6 +62,7 @@ func TestVolumeGrowsWithoutItsWorkerAndWithoutALeader(t *testing.T) {
 		n.wantSizeMB(48)
 
 		n.give(growing(48), ready)
+		time.Sleep(growthRetry)
 		if st := n.fill(file, 48); st.GrowthRefused != state.GrowthRefusedByCeiling || !st.Full || !st.WantsMore {
 			t.Errorf("at the ceiling: %+v", st)
 		}

@@ -28,8 +28,18 @@ type useStore struct {
 	path string
 	sync bool
 
-	mu  sync.Mutex
-	all []use // replaced, never modified
+	// writing is held while the file is written. Changes that arrive meanwhile share the next write.
+	writing sync.Mutex
+
+	mu     sync.Mutex
+	all    []use // replaced, never modified
+	queued *useBatch
+}
+
+// useBatch holds changes that are written together.
+type useBatch struct {
+	changes []func([]use) []use
+	err     error // set under useStore.writing
 }
 
 func openUses(path string, sync bool) (*useStore, error) {
@@ -66,8 +76,37 @@ func (s *useStore) remove(request runtime.VolumeUse) error { return s.replace(re
 
 func (s *useStore) replace(old runtime.VolumeUse, with ...use) error {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	next := append(slices.DeleteFunc(slices.Clone(s.all), func(u use) bool { return u.is(old) }), with...)
+	if s.queued == nil {
+		s.queued = &useBatch{}
+	}
+	batch := s.queued
+	batch.changes = append(batch.changes, func(all []use) []use {
+		return append(slices.DeleteFunc(all, func(u use) bool { return u.is(old) }), with...)
+	})
+	s.mu.Unlock()
+
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.mu.Lock()
+	first := s.queued == batch
+	if first {
+		s.queued = nil
+	}
+	s.mu.Unlock()
+
+	if first {
+		batch.err = s.write(batch.changes)
+	}
+	return batch.err
+}
+
+// write stores the result of some changes. The caller holds s.writing.
+func (s *useStore) write(changes []func([]use) []use) error {
+	next := slices.Clone(s.list())
+	for _, change := range changes {
+		next = change(next)
+	}
+
 	data, err := json.Marshal(next)
 	if err == nil {
 		err = atomicfile.Write(s.path, data, atomicfile.Options{Sync: s.sync})
@@ -75,6 +114,9 @@ func (s *useStore) replace(old runtime.VolumeUse, with ...use) error {
 	if err != nil {
 		return fmt.Errorf("store the list of mounted pool volumes: %w", err)
 	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.all = next
 	return nil
 }

@@ -163,8 +163,8 @@ func TestRestoreOfManySmallFilesFitsIntoAVolumeThatGrows(t *testing.T) {
 	}
 
 	for id, fits := range map[string]bool{"a": false, "b": true} {
-		_, err := b.restoreImage(t.Context(), &api.VolumeDataRequest{Key: id, PoolID: id, KeepAs: "old"}, 1, needsInodes)
-		if (err == nil) != fits {
+		v := &api.VolumeDataRequest{Key: id, PoolID: id, KeepAs: "old"}
+		if _, err := b.restoreImage(t.Context(), v, 1, needsInodes); (err == nil) != fits {
 			t.Errorf("volume %s: %v", id, err)
 		}
 	}

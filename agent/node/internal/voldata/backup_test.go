@@ -53,6 +53,14 @@ type alwaysPrimary struct {
 
 func (a alwaysPrimary) Pool() *pool.Pool { return a.pool }
 
+func (alwaysPrimary) Grows(string) bool { return false }
+
+func (a alwaysPrimary) Replace(ctx context.Context, id string, _ int64, fill func(string, int64) error,
+	finish func(func(string) error) error) error {
+	v, _ := a.pool.Volume(ctx, id)
+	return a.pool.Replace(ctx, id, func(dir string) error { return fill(dir, v.Capacity) }, finish)
+}
+
 func (alwaysPrimary) WithPrimary(_ string, _ uint64, do func(api.PoolAssignment) error) error {
 	return do(api.PoolAssignment{})
 }

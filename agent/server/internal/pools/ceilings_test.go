@@ -54,8 +54,9 @@ func TestVolumesCannotExceedTheirQuotaTogether(t *testing.T) {
 	tracker, volumes := NewTracker(), map[string]string{"a": "data", "b": "other"}
 	exchange := func(nodeID string, heldMB int64, wantsMore bool, want int64) {
 		t.Helper()
-		status := api.PoolVolumeStatus{ID: volumes[nodeID], Key: volumes[nodeID], CeilingMB: heldMB, WantsMore: wantsMore}
-		tracker.Record(c.Snapshot(), &api.PoolSyncRequest{NodeID: nodeID, Volumes: []api.PoolVolumeStatus{status}}, c.Now)
+		id := volumes[nodeID]
+		statuses := []api.PoolVolumeStatus{{ID: id, Key: id, CeilingMB: heldMB, WantsMore: wantsMore}}
+		tracker.Record(c.Snapshot(), &api.PoolSyncRequest{NodeID: nodeID, Volumes: statuses}, c.Now)
 		if got := tracker.Response(c.Snapshot(), nodeID).Volumes[0].CeilingMB; got != want {
 			t.Fatalf("node %s gets %d MiB, want %d", nodeID, got, want)
 		}
