@@ -93,6 +93,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.SendPoolDelta = a.client.SendPoolDelta
 		b.VolumeData = a.client.VolumeData()
 		b.VolumeBackups = a.client.VolumeBackups()
+		resolver.Local = a.client.Drivers()
 	}
 	b.ResolveImages = resolver.Resolve
 	return b

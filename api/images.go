@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"reflect"
 	"strconv"
+	"strings"
 
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
@@ -75,6 +76,14 @@ type ImageQuestion struct {
 	Login string `json:",omitempty"`
 	// Platforms asks the registry what a pinned Image is built for, instead of resolving it.
 	Platforms bool `json:",omitempty"`
+	// Local asks a node for the Volumes of an image that it has. Only servers can set it.
+	Local *LocalImage `json:",omitempty"`
+}
+
+// LocalImage is an imported image with a Digest, or else the image of a task's container.
+type LocalImage struct {
+	Digest        string `json:",omitempty"`
+	AllocID, Task string `json:",omitempty"`
 }
 
 // ImageAnswer is the result of resolving an image tag.
@@ -92,6 +101,14 @@ type ImageAnswer struct {
 	Indexed   bool   `json:",omitempty"`
 	// RegistryError is set if Digest comes from a mirror, whose tags may be stale. It says why the registry gave none.
 	RegistryError string `json:",omitempty"`
+	// Volumes lists the image's VOLUME directories, one a line, if Inspected is set. It accompanies Platforms.
+	Volumes   string `json:",omitempty"`
+	Inspected bool   `json:",omitempty"`
+}
+
+// VolumePaths returns the entries of Volumes.
+func (a ImageAnswer) VolumePaths() []string {
+	return strings.FieldsFunc(a.Volumes, func(r rune) bool { return r == '\n' })
 }
 
 // ImageResolveRequest resolves several image tags.

@@ -113,7 +113,7 @@ func (s *crashScenario) writePrograms(runc string) error {
 	if err := testbed.Build("./crasher", crasher); err != nil {
 		return err
 	}
-	img, err := image.Build(crasher, image.Config{Volumes: []string{"/data"}}) // a volume makes the agent mount it
+	img, err := image.Build(crasher, image.Config{Volumes: []string{"/cache"}}) // a volume makes the agent mount it
 	if err != nil {
 		return err
 	}

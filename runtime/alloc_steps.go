@@ -163,7 +163,7 @@ func (a *alloc) dirStep(rec *record) Step {
 			return err
 		},
 		Remove: func(context.Context) error {
-			if rec.followsDocker() { // its image volumes remain for a successor
+			if rec.followsDocker() || rec.isFirstReplica() { // its image volumes remain for a successor
 				return removeSecrets(a.dir, rec.group().Tasks)
 			}
 

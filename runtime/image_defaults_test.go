@@ -100,6 +100,7 @@ func TestImageVolumesLastAsLongAsTheAllocation(t *testing.T) {
 		}
 		as := h.useImages(t.TempDir(), "created")
 		as.Job.TaskGroups[1].Tasks[0].Config = conf{"run_for": "1m"}
+		as.Alloc.Index = 1 // the first replica's are kept for a volume to adopt
 		h.run(as)
 		h.sleep(90 * time.Second)
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,11 +21,19 @@ func (r *record) followsDocker() bool {
 	return r.Job != nil && !state.RunsToEnd(r.Job.Type) && slices.ContainsFunc(r.group().Tasks, asks)
 }
 
+// isFirstReplica reports whether the allocation is the one of a service whose directories a volume may adopt.
+func (r *record) isFirstReplica() bool {
+	return r.Job != nil && r.Job.Type == state.JobTypeService && r.Alloc.Index == 0
+}
+
 // inheritsImageVolumes reports whether the allocation continues with the image volumes of its predecessor on the node,
 // like a container that Compose recreates. It cannot if max_surge makes the two run at the same time. Without that
-// setting, the leader stops a predecessor with such volumes first.
+// setting, the leader stops a predecessor with such volumes first. A group that has volumes for them copies instead.
 func (r *record) inheritsImageVolumes() bool {
-	return r.followsDocker() && (r.group().Alone() || r.group().Update.MaxSurge == nil || state.OnEveryNode(r.Job.Type))
+	if !r.followsDocker() || r.group().HasImageVolumes() {
+		return false
+	}
+	return r.group().Alone() || r.group().Update.MaxSurge == nil || state.OnEveryNode(r.Job.Type)
 }
 
 // succeeds reports whether other is an earlier allocation of the same slot. Those of a deleted job are not.
@@ -34,16 +44,19 @@ func (r *record) succeeds(other *record) bool {
 	return sameGroup && sameIndex && b.CreateIndex >= r.Job.CreateIndex && b.CreateIndex < a.CreateIndex
 }
 
-// awaitsImageVolumes reports whether the allocation inherits from one that is still stopping.
+// awaitsImageVolumes reports whether the allocation inherits or copies from one that is still stopping.
 func (r *record) awaitsImageVolumes(other *record) bool {
-	return r.inheritsImageVolumes() && r.succeeds(other) && (other.Final != "" || other.stopReason() != nil)
+	continues := r.inheritsImageVolumes() || r.group().HasImageVolumes()
+	return continues && r.succeeds(other) && (other.Final != "" || other.stopReason() != nil)
 }
 
 // hasImageVolumes reports whether the allocation's directory holds data that a successor may inherit.
 func (a *alloc) hasImageVolumes(rec *record) bool {
-	if !rec.followsDocker() {
-		return false
-	}
+	isOnlyReplica := rec.isFirstReplica() && rec.group().MaxCount() <= 1
+	return (rec.followsDocker() || isOnlyReplica) && a.hasVolumesDir()
+}
+
+func (a *alloc) hasVolumesDir() bool {
 	_, err := os.Lstat(filepath.Join(a.dir, volumesName))
 	return err == nil
 }
@@ -70,16 +83,36 @@ func (a *alloc) imageVolumesOf(rec *record, task string) string {
 
 // imageVolumeSteps returns the step that takes over the image volumes. It is one rename, so a crash cannot split them.
 func (a *alloc) imageVolumeSteps(rec *record) []Step {
-	if !rec.inheritsImageVolumes() || rec.Moved {
+	mayFallBack := rec.isFirstReplica() && !rec.group().HasImageVolumes()
+	if rec.Moved || (!rec.inheritsImageVolumes() && !mayFallBack) {
 		return nil
 	}
 
 	return []Step{{Name: "previous allocation's image volumes", Ensure: func(context.Context) error {
-		if a.hasImageVolumes(rec) {
+		if a.hasVolumesDir() {
 			return nil
 		}
 
-		for _, previous := range a.r.finishedPredecessors(rec) {
+		earlier := a.r.predecessors(rec)
+		for _, previous := range earlier {
+			old := previous.record()
+			if old.group().HasImageVolumes() {
+				continue
+			}
+
+			// The update that introduced volumes has failed, and the old version continues with its directories.
+			fallsBack := slices.ContainsFunc(earlier, func(failed *alloc) bool {
+				return failed.record().group().HasImageVolumes() && failed.record().succeeds(old)
+			})
+			switch {
+			case !fallsBack && !rec.inheritsImageVolumes():
+				return nil
+			case fallsBack && !old.Ended && old.stopReason() != nil:
+				return fmt.Errorf("allocation %.8s is still stopping: %w", previous.id, ErrUnavailable)
+			case !old.Ended:
+				continue
+			}
+
 			err := os.Rename(filepath.Join(previous.dir, volumesName), filepath.Join(a.dir, volumesName))
 			if errors.Is(err, fs.ErrNotExist) { // it never started, or its image has no VOLUME
 				continue
@@ -93,13 +126,21 @@ func (a *alloc) imageVolumeSteps(rec *record) []Step {
 	}}}
 }
 
-// finishedPredecessors returns the finished allocations on the node that rec succeeds, newest first.
-func (r *Runner) finishedPredecessors(rec *record) []*alloc {
-	earlier := slices.DeleteFunc(r.recordedAllocs(), func(a *alloc) bool {
-		return !a.record().Ended || !rec.succeeds(a.record())
-	})
-	slices.SortFunc(earlier, func(a, b *alloc) int {
-		return cmp.Compare(b.record().Alloc.CreateIndex, a.record().Alloc.CreateIndex)
-	})
+// predecessors returns the allocations on the node that rec succeeds. The one that it replaces is first, and the others
+// follow by how recently they ran. That is not the order of their creation, because a failed canary is newer.
+func (r *Runner) predecessors(rec *record) []*alloc {
+	until := func(a *alloc) int64 {
+		switch old := a.record(); {
+		case a.id == rec.Alloc.PreviousAllocation:
+			return math.MaxInt64
+		case !old.Ended:
+			return math.MaxInt64 - 1
+		default:
+			return old.EndedAt
+		}
+	}
+
+	earlier := slices.DeleteFunc(r.recordedAllocs(), func(a *alloc) bool { return !rec.succeeds(a.record()) })
+	slices.SortFunc(earlier, func(a, b *alloc) int { return cmp.Compare(until(b), until(a)) })
 	return earlier
 }

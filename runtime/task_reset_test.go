@@ -29,14 +29,17 @@ func (d *layerDriver) Remove(ctx context.Context, id runtime.TaskID) error {
 func TestFilesOfAComposeContainerLastAsLongAsTheAllocation(t *testing.T) {
 	for _, compose := range []bool{true, false} {
 		withHarness(t, func(t *testing.T, h *harness) {
-			d := &layerDriver{Driver: h.driver}
-			h.configure = func(c *runtime.Config) { c.Drivers = map[string]runtime.Driver{"containerd": d} }
+			d := &layerDriver{}
+			h.configure = func(c *runtime.Config) {
+				d.Driver, c.Drivers = h.driver, map[string]runtime.Driver{"containerd": d}
+			}
 			h.reopen()
 
 			config := conf{"docker_defaults": compose, "run_for": "1m"}
 			h.run(service(state.Task{Name: "t", Driver: "docker", Config: config}))
 			h.sleep(90 * time.Second)
-			if resets, removals := d.resets.Load(), d.removals.Load(); (resets == 1) != compose || resets+removals != 1 {
+			resets, removals := d.resets.Load(), d.removals.Load()
+			if (resets == 1) != compose || resets+removals != 1 {
 				t.Errorf("docker_defaults = %v: a restart took %d resets and %d removals", compose, resets, removals)
 			}
 

@@ -69,6 +69,11 @@ func (t *task) prepareVolume(ctx context.Context, rec *record, spec TaskSpec, i 
 		return t.fillVolume(ctx, spec, m, group)
 	}
 
+	if m.ForImage {
+		if err := t.adoptDirectory(ctx, rec, spec, m); err != nil {
+			return err
+		}
+	}
 	if err := fill(m.SubPath == ""); err != nil {
 		return err
 	}

@@ -23,6 +23,8 @@ type VolumeMount struct {
 	Propagation string // a state.Propagation constant
 	// SubPath is the path below Source to mount instead of it. Tasks can change it, so drivers must not follow links.
 	SubPath string `json:",omitempty"`
+	// ForImage is set if the cluster has added the mount for a VOLUME of the image.
+	ForImage bool `json:",omitempty"`
 }
 
 // FindVolumes splits the configured volumes into existing and missing ones, and marks those on network file systems as
@@ -96,7 +98,7 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 				"configuration", name, suggest.Inline("volume status", rec.Job.Namespace, name))
 		}
 		out = append(out, VolumeMount{
-			Name: name, Source: volume.Path, Destination: m.Destination, SubPath: m.SubPath,
+			Name: name, Source: volume.Path, Destination: m.Destination, SubPath: m.SubPath, ForImage: m.ForImage(),
 			ReadOnly: m.ReadOnly || requested.ReadOnly || volume.ReadOnly, Propagation: m.PropagationMode,
 		})
 	}

@@ -62,6 +62,9 @@ func restoredElsewhere(spec *groupSpec, v *state.VolumeRequest, n *candidateNode
 
 // volumeReason returns why a node cannot provide a volume, or nil if it can.
 func volumeReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) reason {
+	if why := adoptionReason(spec, v, n); why != nil {
+		return why
+	}
 	if why, follows := followingReason(spec, v.SourceOf(max(0, n.slot-1)), v.Named(), n); follows {
 		return why
 	}

@@ -58,3 +58,13 @@ func (m *replacement) passesImageVolumes() bool {
 func (g *groupDiff) passesImageVolumes() bool {
 	return slices.ContainsFunc(g.replacements, func(m replacement) bool { return m.passesImageVolumes() })
 }
+
+// adoptionReason keeps the first allocation with an image volume on the node that has its directory.
+func adoptionReason(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) reason {
+	if !r.ForImage() || n.layout == nil || n.layout.snap == nil || n.slot == 0 {
+		return nil
+	}
+
+	index := n.slot - 1
+	return asReason(imagevolume.AdoptionTrouble(n.layout.snap, keyOf(spec.job), spec.group.Name, index, r, n.node.ID))
+}

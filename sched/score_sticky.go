@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/state"
 )
@@ -9,9 +10,14 @@ import (
 // whenever it is feasible.
 const stickyWeight = 16
 
-// pinStickyDisks records which nodes have the sticky disks of a group.
+// pinStickyDisks records which nodes have the sticky disks of a group, or the directories for a fallback.
 func (jl *jobLayout) pinStickyDisks(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) {
-	for index, a := range locality.DiskHolders(snap, job, g) {
+	holders := locality.DiskHolders(snap, job, g)
+	if holders == nil && imagevolume.MayFallBack(snap, job, g) {
+		holders = imagevolume.Residents(snap, job, g.Name)
+	}
+
+	for index, a := range holders {
 		if jl.disks == nil {
 			jl.disks = map[string]map[int]string{}
 		}

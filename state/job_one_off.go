@@ -6,6 +6,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"github.com/drover-io/drover/internal/feature"
 )
 
 // Kinds of a OneOff.
@@ -57,6 +59,10 @@ func (s *Snapshot) OneOffs(namespace, id string) iter.Seq[*Job] {
 // The caller may set fields of the job, its group and its tasks.
 func (s *Snapshot) oneOffOf(version *Job, group, task, id, kind string) *Job {
 	from := version.ScaledGroup(version.Group(group))
+	if s.meta.Level >= feature.KeptImageVolumes && from.HasImageVolumes() { // a new container gets its own VOLUME
+		from = new(from.WithoutImageVolumes())
+	}
+
 	g := TaskGroup{
 		Name: group, Count: 1, Constraints: from.Constraints, Affinities: from.Affinities, Meta: from.Meta,
 		Networks: withoutStaticPorts(from.Networks), RestartPolicy: withoutRestarts(from.RestartPolicy),

@@ -30,6 +30,7 @@ type ImageResolver struct {
 	Peers   *peers.Peers
 	Drivers map[string]runtime.Driver // query the registries if Pulls is nil
 	Pulls   *containerd.PullConfig
+	Local   map[string]runtime.Driver // the drivers that run this node's tasks
 }
 
 // Resolve returns the current digest of each tag. Imported images are looked up in the cluster, and all others in their
@@ -59,6 +60,9 @@ func (r ImageResolver) Resolve(ctx context.Context, queries []api.ImageQuestion)
 func (r ImageResolver) resolveImage(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
 	if q.Login != "" {
 		return r.tryLogin(ctx, q)
+	}
+	if q.Local != nil {
+		return r.inspectLocal(ctx, *q.Local)
 	}
 	if q.Platforms {
 		return r.describe(ctx, q)
@@ -136,7 +140,7 @@ func (r ImageResolver) resolveTag(
 	return "", "", errNoResolver
 }
 
-// describe asks a registry for the platforms of a pinned image.
+// describe asks a registry for the platforms and volumes of an image.
 func (r ImageResolver) describe(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
 	if r.Pulls == nil {
 		return api.ImageAnswer{Image: q.Image}
@@ -146,9 +150,30 @@ func (r ImageResolver) describe(ctx context.Context, q api.ImageQuestion) api.Im
 	if len(q.Auth) > 0 {
 		config["auth"] = []any{q.Auth}
 	}
-	platforms, indexed, err := r.Pulls.ImagePlatforms(ctx, config)
+	img, err := r.Pulls.InspectImage(ctx, config)
 	out := answerFor(err)
-	out.Image, out.Platforms, out.Indexed = q.Image, strings.Join(platforms, ","), indexed
+	out.Image, out.Platforms, out.Indexed = q.Image, strings.Join(img.Platforms, ","), img.Indexed
+	out.Volumes, out.Inspected = strings.Join(img.Volumes, "\n"), img.Inspected
+	return out
+}
+
+// inspectLocal returns the volumes of an image that this node has.
+func (r ImageResolver) inspectLocal(ctx context.Context, image api.LocalImage) api.ImageAnswer {
+	inspector, ok := r.Local["containerd"].(runtime.VolumeInspector)
+	if !ok {
+		return api.ImageAnswer{Error: "this agent has no driver that can inspect images"}
+	}
+
+	var volumes []string
+	var err error
+	if image.Digest != "" {
+		volumes, err = inspector.ImportedVolumes(ctx, image.Digest)
+	} else {
+		volumes, err = inspector.TaskVolumes(ctx, runtime.TaskID{AllocID: image.AllocID, Task: image.Task})
+	}
+
+	out := answerFor(err)
+	out.Volumes, out.Inspected = strings.Join(volumes, "\n"), err == nil
 	return out
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/network/netguard"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -116,7 +117,7 @@ func (c *call) admit(cmd state.Command) error {
 	if err := c.s.admitPlatforms(snap, cmd); err != nil {
 		return err
 	}
-	if err := checkKeepsData(snap, cmd); err != nil {
+	if err := errs.First(checkKeepsData(snap, cmd), admitRevertedVolumes(snap, cmd)); err != nil {
 		return err
 	}
 	if err := c.admitRevertedImages(snap, cmd); err != nil {

@@ -224,7 +224,9 @@ func (s *Server) updateAutomatically(
 	}
 
 	cmd := s.imageUpdate(snap, old, pins)
-	s.ownResolver(ctx, snap).Describe(ctx, &s.platforms, s.date(), cmd.Jobs[0].Job)
+	if err := s.describeOwn(ctx, snap, cmd.Jobs[0].Job); err != nil {
+		return err
+	}
 
 	// A refused update is not proposed, so that its retries do not fill the log.
 	c := s.ownCall(ctx)

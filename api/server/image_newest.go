@@ -113,7 +113,9 @@ func (s *Server) newestVersion(
 		return nil, nil, warnings, err
 	}
 
-	resolver.Describe(ctx, &s.platforms, time.Now(), job)
+	if err := s.describeOwn(ctx, snap, job); err != nil {
+		return nil, nil, warnings, err
+	}
 	job.DropHooks()
 	job.Reason = newestReason(pins)
 	return &state.RegisterJob{

@@ -245,6 +245,7 @@ func protoQueryRegistry(c *call, req *api.NodeRegistryRequest) (*api.ImageAnswer
 func (c *call) resolveQuestions(questions []api.ImageQuestion) ([]api.ImageAnswer, error) {
 	hasLogins := c.s.b.State != nil && c.grant.Allows(api.CapSubmitJob, c.opts.namespace)
 	for i, q := range questions {
+		questions[i].Local = nil // it could name the task of another namespace
 		if !hasLogins || len(q.Auth) > 0 || q.Login != "" {
 			continue
 		}

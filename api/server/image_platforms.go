@@ -2,36 +2,48 @@ package server
 
 import (
 	"context"
-	"slices"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/state"
 )
 
-// describeImages records the platforms of the pinned images that are new to jobs. Like pinJobs, it contacts registries
-// only for a caller who may submit the job. pending are the variables that will be stored with the jobs. After
-// pinJobs, the answers are in the cache.
-func (c *call) describeImages(pending []api.Variable, jobs ...*state.Job) {
-	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *state.Job) bool {
-		return !c.grant.Allows(api.CapSubmitJob, j.Namespace)
-	})
-
+// describeImages is inspectImages for a request. Like pinJobs, it contacts registries only for a caller who may submit
+// the job. pending are the variables that will be stored with the jobs. After pinJobs, the answers are in the cache.
+func (c *call) describeImages(pending []api.Variable, jobs ...*state.Job) (map[*state.Job][]string, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.registryWait())
 	defer cancel()
+
 	snap := c.s.b.State.Snapshot()
-	c.resolver(ctx, snap, c.authVariables(snap, pending)).Describe(ctx, &c.s.platforms, time.Now(), jobs...)
+	mayAsk := func(j *state.Job) bool { return c.grant.Allows(api.CapSubmitJob, j.Namespace) }
+	return c.s.inspectImages(ctx, c.resolver(ctx, snap, c.authVariables(snap, pending)), mayAsk, jobs...)
 }
 
-// describeApplied is describeImages for the jobs of an apply request.
-func (c *call) describeApplied(req *applyEnvelope, jobs []*state.Job) {
+// describeJob is describeImages for one job.
+func (c *call) describeJob(job *state.Job) (warnings []string, err error) {
+	all, err := c.describeImages(nil, job)
+	return all[job], err
+}
+
+// describeOwn is inspectImages for a new version of a stored job, outside a request.
+func (s *Server) describeOwn(ctx context.Context, snap *state.Snapshot, job *state.Job) error {
+	_, err := s.inspectImages(ctx, s.ownResolver(ctx, snap), func(*state.Job) bool { return true }, job)
+	return err
+}
+
+// describeApplied is describeImages for the jobs of an apply request. It adds the warnings to their notes.
+func (c *call) describeApplied(req *applyEnvelope, jobs []*state.Job, notes []jobNotes) error {
 	var pending []api.Variable
 	for _, v := range req.Variables {
 		name := api.VariableMetadata{Namespace: v.Namespace, Path: v.Path}
 		pending = append(pending, api.Variable{VariableMetadata: name, Items: v.Items})
 	}
-	c.describeImages(pending, jobs...)
+
+	warnings, err := c.describeImages(pending, jobs...)
+	for i, j := range jobs {
+		notes[i].warnings = append(notes[i].warnings, warnings[j]...)
+	}
+	return err
 }
 
 // admitPlatforms refuses a command that gives a job an image which none of its nodes can run.

@@ -76,7 +76,9 @@ func planImageUpdate(c *call) (*api.JobPlanResponse, error) {
 	}
 
 	applied := c.s.imageUpdate(snap, old, out.Pins).Jobs[0]
-	c.describeImages(nil, applied.Job)
+	if _, err := c.describeJob(applied.Job); err != nil {
+		return nil, err
+	}
 	if err := c.s.admitPlatforms(snap, state.RegisterJob{Job: applied.Job}); err != nil {
 		return nil, err
 	}
@@ -109,7 +111,9 @@ func updateImages(c *call, req *api.JobUpdateRequest) (*api.JobRegisterResponse,
 
 	cmd := c.s.imageUpdate(snap, old, req.Pins)
 	cmd.RequestID, cmd.Jobs[0].JobModifyIndex = c.requestID, req.JobModifyIndex
-	c.describeImages(nil, cmd.Jobs[0].Job)
+	if _, err := c.describeJob(cmd.Jobs[0].Job); err != nil {
+		return nil, err
+	}
 	if _, err = c.commit(cmd); errors.Is(err, state.ErrIndexMismatch) {
 		return nil, api.NewError(api.CodeConflict, replan, "%s", trimErrorKind(err))
 	} else if err != nil {

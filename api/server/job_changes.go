@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/internal/convert/origin"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,6 +36,9 @@ func (c *call) updateJob(
 		c.precedeMigration(snap) // which changes jobs, but not their index
 
 		job, err := edit(snap, old)
+		if err == nil && scale == nil && len(imagevolume.Candidates(snap, job)) > 0 {
+			_, err = c.describeJob(job)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -173,8 +177,9 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 	var warnings []string
 	out, err := c.updateJob(nil, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
 		if j, warning := served.Spec(snap, old); j != nil {
-			warnings = slices.Concat([]string{warning}, snap.DuplicateMounts(j), podlife.Keep(snap, j))
-			return j, nil
+			kept, err := keepImageVolumes(snap, j, nil)
+			warnings = slices.Concat([]string{warning}, kept, snap.DuplicateMounts(j), podlife.Keep(snap, j))
+			return j, err
 		}
 
 		warnings = snap.DuplicateMounts(old)
@@ -248,7 +253,10 @@ func revertedSpec(snap *state.Snapshot, old *state.Job, to uint64) (_ *state.Job
 	}
 	j.DropHooks()
 	j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
-	return j, append(podlife.Keep(snap, j), origin.RevertWarnings(j, old)...), nil
+	if warnings, err = keepImageVolumes(snap, j, nil); err != nil {
+		return nil, nil, err
+	}
+	return j, slices.Concat(warnings, podlife.Keep(snap, j), origin.RevertWarnings(j, old)), nil
 }
 
 // preserveSettings copies the counts and resources that req preserves from old to job.

@@ -54,6 +54,10 @@ func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse
 	if err != nil {
 		return nil, err
 	}
+	described, err := c.describeJob(job)
+	if err != nil {
+		return nil, err
+	}
 
 	source, notes := storableSubmission(edited.Submission)
 	cmd := c.s.nextVersion(snap, old, job, source)
@@ -63,7 +67,7 @@ func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse
 	}
 
 	out := &c.applyResponse([]state.JobKey{{Namespace: old.Namespace, ID: old.ID}}).Jobs[0]
-	out.Warnings = append(edited.Warnings, notes...)
+	out.Warnings = slices.Concat(edited.Warnings, described, notes)
 	return out, nil
 }
 

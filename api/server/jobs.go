@@ -101,8 +101,11 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 	if err != nil {
 		return nil, err
 	}
-	c.describeImages(nil, job)
-	warnings = append(warnings, podlife.Keep(c.s.b.State.Snapshot(), job)...)
+	described, err := c.describeJob(job)
+	if err != nil {
+		return nil, err
+	}
+	warnings = slices.Concat(warnings, described, podlife.Keep(c.s.b.State.Snapshot(), job))
 	text, extra := storableSubmission(req.Submission)
 	req.Submission = text
 	warnings = append(warnings, extra...)
@@ -223,8 +226,11 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.describeImages(nil, job)
-	warnings = append(warnings, podlife.Keep(snap, job)...)
+	described, err := c.describeJob(job)
+	if err != nil {
+		return nil, err
+	}
+	warnings = slices.Concat(warnings, described, podlife.Keep(snap, job))
 	if err := checkKeepsData(snap, cmd); err != nil {
 		return nil, err
 	}

@@ -71,17 +71,8 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		RequestID: c.requestID, Stops: req.Stops, Stack: req.Stack, Time: c.s.b.Now(),
 		Namespace: cmp.Or(req.Namespace, api.DefaultNamespace), StackModifyIndex: req.StackModifyIndex,
 	}
-	touched := make([]string, 0, len(req.Stops)+1)
-	for _, s := range req.Stops {
-		touched = append(touched, s.Namespace)
-	}
-	if req.Stack != "" {
-		touched = append(touched, cmd.Namespace)
-	}
-	for _, namespace := range touched {
-		if err := c.checkNamespace(namespace); err != nil {
-			return cmd, nil, err
-		}
+	if err := c.checkTouchedNamespaces(cmd); err != nil {
+		return cmd, nil, err
 	}
 	var size state.ApplySize
 	for _, a := range req.Jobs {
@@ -109,7 +100,9 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), kept.pins})
 	}
 
-	c.describeApplied(req, jobsOf(cmd))
+	if err := c.describeApplied(req, jobsOf(cmd), notes); err != nil {
+		return cmd, nil, err
+	}
 	podlife.ResolveHooks(snap, jobsOf(cmd), req.Stack)
 
 	var warnings map[*state.Job][]string
@@ -132,6 +125,19 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 	}
 	cmd.Variables, err = c.sealApplied(snap, req.Variables)
 	return cmd, notes, err
+}
+
+// checkTouchedNamespaces authorizes the namespaces of a command's stops and of its stack.
+func (c *call) checkTouchedNamespaces(cmd state.ApplyJobs) error {
+	for _, s := range cmd.Stops {
+		if err := c.checkNamespace(s.Namespace); err != nil {
+			return err
+		}
+	}
+	if cmd.Stack != "" {
+		return c.checkNamespace(cmd.Namespace)
+	}
+	return nil
 }
 
 func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {

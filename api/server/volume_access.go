@@ -7,6 +7,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
 
@@ -87,6 +88,7 @@ func (c *call) checkMounts(job *state.Job) error {
 		return nil
 	}
 
+	job = imagevolume.Without(job) // the cluster names those, and only this job has them
 	restricts, needsGrant := c.grant.MountChecks(job.Namespace)
 	if err := c.checkSnapshotUses(job, needsGrant && c.rt.Capability == api.CapSubmitJob); err != nil {
 		return err

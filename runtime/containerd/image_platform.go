@@ -11,16 +11,12 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
-	"github.com/containerd/log"
 	"github.com/containerd/platforms"
-	"github.com/distribution/reference"
 	"github.com/opencontainers/image-spec/identity"
 
 	"github.com/drover-io/drover/internal/platform"
-	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
-	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,30 +27,8 @@ const binfmtDir = "/proc/sys/fs/binfmt_misc"
 func (c PullConfig) ImagePlatforms(
 	ctx context.Context, config map[string]any,
 ) (names []string, indexed bool, err error) {
-	o, err := taskconfig.Decode(config)
-	if err != nil {
-		return nil, false, err
-	}
-	named, err := reference.ParseDockerRef(o.Image)
-	if err != nil {
-		return nil, false, fmt.Errorf("invalid image name %q: %w", o.Image, err)
-	}
-
-	d := c.withoutDaemon()
-	ctx = log.WithLogger(ctx, d.discardLog)
-	p := newPullState(named.String(), reference.Domain(named), o, c.stallTimeout())
-	resolver := d.resolver(ctx, p)
-	_, root, err := resolver.Resolve(ctx, p.ref)
-	if err != nil {
-		return nil, false, queryError(p.explain(err), o.Auth)
-	}
-	fetcher, err := resolver.Fetcher(ctx, p.ref)
-	if err != nil {
-		return nil, false, err
-	}
-
-	names, err = images.RemotePlatforms(ctx, registryFetcher{fetcher}, root)
-	return names, c8dimages.IsIndexType(root.MediaType), err
+	img, err := c.InspectImage(ctx, config)
+	return img.Platforms, img.Indexed, err
 }
 
 // checkPlatform rejects an image whose config names a platform that this node cannot run. containerd checks only the

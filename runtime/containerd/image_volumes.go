@@ -2,13 +2,11 @@ package containerd
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,6 +51,7 @@ func (d *Driver) withImageVolumes(session *session, spec runtime.TaskSpec, names
 				return err
 			}
 
+			s.Mounts = withoutHidingMounts(root, s.Mounts, spec.Volumes)
 			free, covered = partitionVolumes(volumes, resolveDestinations(root, s.Mounts))
 			if spec.ImageDefaults {
 				own, err = keepVolumes(ctx, root, spec.ImageVolumes, free)
@@ -88,6 +87,29 @@ func resolveDestinations(root string, mounts []specs.Mount) []specs.Mount {
 	return mounts
 }
 
+// withoutHidingMounts removes the image volumes that would hide a mount of the job, because the image links the two
+// paths. The leader, which adds them, does not know the image's links.
+func withoutHidingMounts(root string, mounts []specs.Mount, volumes []runtime.VolumeMount) (kept []specs.Mount) {
+	forImage := func(i int) bool {
+		return slices.ContainsFunc(volumes, func(v runtime.VolumeMount) bool {
+			return v.ForImage && v.Source == mounts[i].Source && v.Destination == mounts[i].Destination
+		})
+	}
+
+	resolved := resolveDestinations(root, mounts)
+	for i, m := range mounts {
+		hides := false
+		for k, other := range resolved {
+			isCovered := taskconfig.IsOrBelow(resolved[i].Destination, other.Destination)
+			hides = hides || (isCovered && forImage(i) && !forImage(k))
+		}
+		if !hides {
+			kept = append(kept, m)
+		}
+	}
+	return kept
+}
+
 // keepVolumes returns mounts of directories below dir, which outlast the container. It copies those that are missing
 // from the root file system.
 func keepVolumes(ctx context.Context, root, dir string, volumes []imageVolume) ([]specs.Mount, error) {
@@ -98,7 +120,7 @@ func keepVolumes(ctx context.Context, root, dir string, volumes []imageVolume) (
 			continue
 		}
 
-		source := filepath.Join(dir, fmt.Sprintf("%.16x", sha256.Sum256([]byte(v.path))))
+		source := runtime.ImageVolumeDir(dir, v.path)
 		_, err := createFilled(source, 0o700, func(to string) error {
 			return seed.Volume{Root: to, Target: v.path}.Fill(ctx, seed.Mounted(root))
 		})

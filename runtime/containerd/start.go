@@ -36,8 +36,8 @@ const (
 )
 
 // Start creates and starts the task's container. If the task is already running, Start attaches to it. Otherwise it
-// first removes the leftovers of earlier attempts. On error, it removes everything that it created. With docker_defaults,
-// both leave the container and its writable layer, see Reset.
+// first removes the leftovers of earlier attempts. On error, it removes everything that it created. With
+// docker_defaults, both leave the container and its writable layer, see Reset.
 func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Started, error) {
 	defer d.keepDaemon()()
 	o, err := d.options(spec)

@@ -24,6 +24,8 @@ const (
 	unknownFor = 30 * time.Second
 	// maxPlatformBytes limits what a registry can add to a job for each image.
 	maxPlatformBytes = 1024
+	// maxVolumeBytes limits the VOLUME directories that are remembered for each image.
+	maxVolumeBytes = 4096
 )
 
 // PlatformCache remembers the registries' answers, because Docker Hub counts each as a pull. It is safe for concurrent
@@ -38,7 +40,8 @@ type cacheKey struct{ namespace, digest string }
 
 type cachedAnswer struct {
 	state.ImagePlatforms
-	at time.Time
+	at     time.Time
+	answer api.ImageAnswer // only Volumes and Inspected
 }
 
 func (c *PlatformCache) get(key cacheKey, now time.Time) (_ state.ImagePlatforms, ok bool) {
@@ -49,7 +52,11 @@ func (c *PlatformCache) get(key cacheKey, now time.Time) (_ state.ImagePlatforms
 }
 
 func (c *PlatformCache) put(key cacheKey, answer api.ImageAnswer, now time.Time) {
-	a := cachedAnswer{state.ImagePlatforms{Digest: key.digest, Indexed: answer.Indexed}, now}
+	a := cachedAnswer{ImagePlatforms: state.ImagePlatforms{Digest: key.digest, Indexed: answer.Indexed}, at: now}
+	if len(answer.Volumes) <= maxVolumeBytes {
+		a.answer = api.ImageAnswer{Volumes: answer.Volumes, Inspected: answer.Inspected}
+	}
+
 	isPlain := strings.Trim(answer.Platforms, "abcdefghijklmnopqrstuvwxyz0123456789/,._-") == ""
 	if answer.Platforms != "" && isPlain && len(answer.Platforms) <= maxPlatformBytes {
 		a.Platforms = strings.Split(answer.Platforms, ",")

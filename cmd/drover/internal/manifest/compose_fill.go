@@ -19,6 +19,7 @@ import (
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 )
@@ -93,7 +94,7 @@ func (o *applyOptions) printFills(ctx context.Context, a *cli.App, c *api.Client
 // warnOfDroppedVolumes names the volumes whose data the next version of a project's job does not see.
 func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
 	dropped := map[string]bool{}
-	for _, use := range stored.VolumeUses() {
+	for _, use := range imagevolume.Without(stored).VolumeUses() { // the cluster warns of those
 		if !isOnlyRead(stored, use.Name) {
 			dropped[use.Name] = true
 		}

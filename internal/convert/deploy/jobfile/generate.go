@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
 
@@ -282,6 +283,7 @@ func (e *editor) open(source *state.Submission) (*hclwrite.File, error) {
 
 	e.keepScaling(declared)
 	keepResolved(declared, e.job)
+	imagevolume.CopyTo(declared, e.job)
 	if diff := state.DiffJobs(declared, e.job); len(diff) > 0 {
 		return nil, uneditable("its stored job file differs from the job in " + diff[0].Path)
 	}

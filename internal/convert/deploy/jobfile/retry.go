@@ -283,7 +283,7 @@ func (s settingSet) addEnv(t *state.Task) {
 }
 
 func (s settingSet) addVolumes(g *state.TaskGroup, t *state.Task) {
-	for _, m := range t.VolumeMounts {
+	for _, m := range slices.DeleteFunc(slices.Clone(t.VolumeMounts), state.VolumeMount.ForImage) {
 		v := g.Volumes[m.Volume]
 		flag := "--volume " + suggest.Quote(v.Source+":"+m.Destination)
 		if v.CapacityMB != 0 {

@@ -37,7 +37,7 @@ func (e *editor) editVolume() error {
 		return nil
 	}
 
-	mounts := e.task.VolumeMounts
+	mounts := slices.DeleteFunc(slices.Clone(e.task.VolumeMounts), state.VolumeMount.ForImage)
 	if e.Volume == "" {
 		if len(mounts) != 1 {
 			return fmt.Errorf("task %q has %d volumes: add --volume with the path to mount", e.task.Name, len(mounts))
@@ -46,6 +46,12 @@ func (e *editor) editVolume() error {
 	}
 
 	name, mount := splitVolume(e.Volume)
+	isKept := func(m state.VolumeMount) bool { return m.ForImage() && m.Destination == mount }
+	hasSettings := name != "" || e.VolumeMB != 0 || e.VolumeReplicas != nil
+	if !hasSettings && slices.ContainsFunc(e.task.VolumeMounts, isKept) {
+		return nil
+	}
+
 	i := slices.IndexFunc(mounts, func(m state.VolumeMount) bool { return path.Clean(m.Destination) == mount })
 	if i >= 0 {
 		if source := e.group.Volumes[mounts[i].Volume].Source; name != "" && name != source {
@@ -93,7 +99,7 @@ func (e *editor) addVolume(label, source, mount string) error {
 	if !e.unpooled && e.level >= feature.UpdateSnapshots && e.group.RollsOut() {
 		e.newPoolVolumes = append(e.newPoolVolumes, source)
 	}
-	if e.group.Update.Canary > 0 { // a canary would be a second writer
+	if e.group.Update.Canary > 0 || e.group.HasImageVolumes() { // a canary would be a second writer
 		update := e.groupBlock.ensure("update")
 		update.set("canary", 0)
 		update.set("auto_promote", false)

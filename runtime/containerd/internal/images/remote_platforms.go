@@ -15,8 +15,8 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// maxDescriptionBytes limits an index, manifest or config that RemotePlatforms reads.
-const maxDescriptionBytes = 4 << 20
+// MaxDescriptionBytes limits an index, manifest or config that is read from a registry.
+const MaxDescriptionBytes = 4 << 20
 
 // RemotePlatforms returns the sorted platforms of an image in a registry, or nil if the image does not state them all.
 // It downloads the index, or else the manifest and the config.
@@ -59,7 +59,7 @@ func fetchJSON(ctx context.Context, f remotes.Fetcher, desc ocispec.Descriptor, 
 	}
 	defer body.Close()
 
-	text, err := io.ReadAll(io.LimitReader(body, min(desc.Size, maxDescriptionBytes)))
+	text, err := io.ReadAll(io.LimitReader(body, min(desc.Size, MaxDescriptionBytes)))
 	if err != nil {
 		return err
 	}
