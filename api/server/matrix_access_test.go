@@ -36,7 +36,7 @@ func expected(r *api.Route, token string) access {
 		return denied
 	case token == "viewer" && r.Name == "volume.export": // it also needs read-fs
 		return denied
-	case token == "elsewhere" && r.Name == "backup.restore.list":
+	case token == "elsewhere" && (r.Name == "backup.restore.list" || r.Name == "operator.orphans"):
 		return allowed
 	case token == "elsewhere" && strings.HasPrefix(r.Name, "backup.restore"),
 		token == "elsewhere" && (r.Name == "volume.adopt" || r.Name == "volume.allow-empty"):
