@@ -298,11 +298,11 @@ Pod: TemplateHash Checksum FSGroup FSGroupChange RestartPolicy TerminationLogs V
 PodVolume: Name Type SizeMB
 GroupSchedule: Cron TimeZone
 Blocked: Since Groups Reason
-Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue Before Restarted Snapshots SnapshotGroups LaterSnapshots Undone Unrestored Latest
+Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added Overdue Before Restarted Snapshots SnapshotGroups LaterSnapshots Undone Unrestored Latest Covered
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline Served WasReady
 Predecessor: Group Version Count Successors Removed
 BeforeRun: JobID Done Waiting
-UpdateSnapshot: Volume Name ID Time Unit PoolID Generation AfterStop Error FailingSince Optional Used Retaking
+UpdateSnapshot: Volume Name ID Time Unit PoolID Generation AfterStop Error FailingSince Optional Used Retaking Waived
 LatestUpdate: Version Index First Target Earlier Ambiguous Ran Served PartlyServed RolledBack Restored
 VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled

@@ -192,6 +192,9 @@ func (j *Job) needsDefaultSnapshots() bool {
 		listed := g.Update.SnapshotVolumes()
 		isUnlisted := func(source string) bool { return !slices.Contains(listed, source) }
 		writesUnlisted := slices.ContainsFunc(g.writableSources(), isUnlisted)
-		return (g.Update.NewerImages == NewerImagesAuto && writesUnlisted) || (g.Update.RevertData && len(listed) == 0)
+		if g.Update.RevertData && len(listed) == 0 {
+			return slices.ContainsFunc(g.VolumeRequests(), func(r VolumeRequest) bool { return !r.ReadOnly })
+		}
+		return g.Update.RevertData && g.Update.NewerImages == NewerImagesAuto && writesUnlisted
 	})
 }
