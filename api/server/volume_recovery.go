@@ -44,9 +44,7 @@ func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, erro
 	}
 
 	key := snap.VolumeKey(c.opts.namespace, c.id(), true)
-	v, onlyNode := snap.Volume(key), req.NodeID != "" && req.ID == "" && req.As == ""
-	directory := v != nil && v.Type() == state.VolumeTypeCreated && !v.Deleted
-	choosesDirectory := onlyNode && (directory || len(snap.UnlistedCopies(key)) > 0)
+	choosesDirectory := selectsDirectory(snap, key, req)
 	copies := slices.DeleteFunc(c.orphans(snap), func(o api.OrphanedImage) bool {
 		return o.Name != c.id() || o.Namespace != c.opts.namespace || !strings.HasPrefix(o.ID, req.ID)
 	})
@@ -78,6 +76,13 @@ func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, erro
 		ID: chosen.ID, Generation: newest, Live: chosen.Primary && chosen.Generation == newest,
 		Replicated: len(copies) > 1, CapacityMB: chosen.CapacityMB, Grows: chosen.Grows, Time: c.s.b.Now(),
 	})
+}
+
+// selectsDirectory reports whether a request chooses among the copies of a directory volume.
+func selectsDirectory(snap *state.Snapshot, key string, req *api.VolumeAdoptRequest) bool {
+	v, onlyNode := snap.Volume(key), req.NodeID != "" && req.ID == "" && req.As == ""
+	directory := v != nil && v.Type() == state.VolumeTypeCreated && !v.Deleted
+	return onlyNode && (directory || len(snap.UnlistedCopies(key)) > 0)
 }
 
 // chooseOrphan returns the copy on a node or, if nodeID is "", the one that has all writes. copies is newest first.

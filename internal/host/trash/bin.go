@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/host/mountsafe"
 )
 
@@ -84,8 +83,8 @@ func Open(dir string) (*Bin, error) {
 }
 
 func (b *Bin) publish(entries []Entry) {
-	if space, err := diskspace.Stat(b.dir); err == nil { // otherwise it is empty, or cannot be emptied
-		b.device.Store(space.Device)
+	if device, err := deviceOf(b.dir); err == nil { // otherwise it is empty, or cannot be emptied
+		b.device.Store(device)
 	}
 	b.entries.Store(&entries)
 }

@@ -43,7 +43,8 @@ func TestOnlyRunningTimeCounts(t *testing.T) {
 		run(Lifetime - time.Hour)
 		time.Sleep(365 * 24 * time.Hour) // to an agent that starts, a wrong date looks the same
 		b = mustOpen(t, root)
-		if run(time.Minute); !b.Has("a") {
+		run(time.Minute)
+		if !b.Has("a") {
 			t.Fatal("the entry expired early")
 		}
 

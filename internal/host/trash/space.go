@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
+	"golang.org/x/sys/unix"
 )
 
 // Bins are the bins of a node. Elements may be nil.
@@ -17,8 +17,8 @@ func (all Bins) On(path string) Bins {
 		return nil
 	}
 
-	space, err := diskspace.Stat(path)
-	return slices.DeleteFunc(all, func(b *Bin) bool { return err != nil || b.device.Load() != space.Device })
+	device, err := deviceOf(path)
+	return slices.DeleteFunc(all, func(b *Bin) bool { return err != nil || b.device.Load() != device })
 }
 
 // Bytes returns the disk space of all entries.
@@ -63,9 +63,17 @@ func (b *Bin) MakeRoom() error { return Bins{b}.MakeRoom(b.dir, 0) }
 // IsShort reports whether the file system of a path would be short of space with some more bytes. The margin lets a
 // fast writer continue while entries are being removed.
 func IsShort(path string, bytes int64) bool {
-	s, err := diskspace.Stat(path)
-	if err != nil { // data is not removed on a guess
+	var st unix.Statfs_t
+	if unix.Statfs(path, &st) != nil { // data is not removed on a guess
 		return false
 	}
-	return s.Free.Bytes-bytes < min(s.Total.Bytes/10, 5<<30) || s.Free.Inodes < s.Total.Inodes/20
+
+	total, free := int64(st.Blocks-st.Bfree+st.Bavail)*st.Bsize, int64(st.Bavail)*st.Bsize
+	return free-bytes < min(total/10, 5<<30) || st.Ffree < st.Files/20
+}
+
+func deviceOf(path string) (uint64, error) {
+	var st unix.Stat_t
+	err := unix.Stat(path, &st)
+	return st.Dev, err
 }
