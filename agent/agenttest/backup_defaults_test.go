@@ -46,8 +46,11 @@ func TestFirstDayWithDefaults(t *testing.T) {
 		c.Eventually(time.Minute, problems(0))
 
 		v := c.snapshots(n)
-		if v.Interval != time.Hour || len(v.Files) < 2 || len(v.Files) > 24 {
+		if v.Interval != time.Hour || v.Retain != 24 || len(v.Files) == 0 {
 			t.Fatalf("the snapshots are %+v", v)
+		}
+		if age := time.Since(time.Unix(0, v.Files[0].Confirmed)); age > time.Hour+time.Minute {
+			t.Errorf("the newest snapshot was last confirmed %s ago", age)
 		}
 		for _, path := range []string{v.Directory, v.Files[0].Path} {
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm()&0o077 != 0 {
