@@ -167,7 +167,6 @@ func (a *alloc) mountVolumes(ctx context.Context, task string) (string, error) {
 		return EventSetupFailure, err
 	}
 
-
 	var inPool []VolumeUse
 	for _, key := range rec.taskVolumeKeys(rec.task(task)) {
 		switch use, needed := uses[key]; {

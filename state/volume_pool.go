@@ -453,8 +453,10 @@ func (t *tx) configureVolume(v *Volume, before, r *VolumeRequest) error {
 		return err
 	}
 
-	if r.CapacityMB != 0 || before.CapacityMB != 0 {
-		t.setGrows(v.Key(), r.CapacityMB == 0)
+	// A revert never brings back a limit, just as it never shrinks a volume.
+	limits, lifts := r.CapacityMB != 0 && !t.reverting, r.CapacityMB == 0 && before.CapacityMB != 0
+	if limits || lifts {
+		t.setGrows(v.Key(), lifts)
 	}
 	return nil
 }

@@ -52,8 +52,8 @@ func (c *call) chooseNodePool(snap *state.Snapshot, n *state.Namespace, req *api
 	return pools[0]
 }
 
-// requirePoolVolume keeps a namespace with a quota from creating a directory, whose size nothing limits, if its node can
-// have a pool volume instead.
+// requirePoolVolume keeps a namespace with a quota from creating a directory, whose size nothing limits, if its node
+// can have a pool volume instead.
 func (c *call) requirePoolVolume(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Volume) error {
 	sized := *req
 	sized.CapacityMinMB, sized.Grows, sized.Type = int64(v.QuotaMB()), false, ""

@@ -225,7 +225,8 @@ func TestCommandsDoNotLinkTheAgent(t *testing.T) {
 }
 
 func TestRepositoryRoot(t *testing.T) {
-	allowed := strings.Fields(`README.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md LICENSE Makefile go.mod go.sum
+	allowed := strings.Fields(`README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE Makefile
+		go.mod go.sum
 		cmd agent checks consensus csi gossip identity network sched runtime jobspecs state trust volumes ui api internal e2e examples
 		docs dist usage bin .git .gitignore .gitattributes .golangci.yml .editorconfig .ci .github`)
 	entries, err := os.ReadDir(root(t))

@@ -76,7 +76,8 @@ func (p *Planner) directoryUnits(nodeID string) (units []*directoryUnit) {
 		var pools []*state.PoolVolume
 		for _, v := range u.where(isDirectory) {
 			d, err := automatic(p.snap, v.Key(), state.ConvertForDrain, pools...)
-			if u.obstacle = err; err != nil {
+			u.obstacle = err
+			if err != nil {
 				break
 			}
 			v.Pool, pools = d.pool, append(pools, d.pool)

@@ -34,8 +34,7 @@ func (p *Planner) advanceMove(u *unit) *state.ChangePoolVolumes {
 	}
 	target := p.snap.Node(move.To)
 	// Once the target has everything, the move completes even if the primary has just died.
-	if target != nil && target.Status == state.NodeStatusReady && len(inPhase(state.MoveSealing)) == len(u.volumes) &&
-		u.all(func(v *state.Volume) bool { return v.Pool.Transferred() && len(p.snap.PrimaryUsers(v)) == 0 }) {
+	if len(inPhase(state.MoveSealing)) == len(u.volumes) && p.hasArrived(u, target) {
 		p.placer.Reserve(u.residents(), move.To)
 		return p.command(state.PoolSwitch, "", "", u.volumes...)
 	}
@@ -58,6 +57,12 @@ func (p *Planner) advanceMove(u *unit) *state.ChangePoolVolumes {
 		return p.command(state.PoolSeal, "", "", stopping...)
 	}
 	return nil
+}
+
+// hasArrived reports whether a target, which may be nil, is ready and has the final state of all volumes of a unit.
+func (p *Planner) hasArrived(u *unit, target *state.Node) bool {
+	isFinal := func(v *state.Volume) bool { return v.Pool.Transferred() && len(p.snap.PrimaryUsers(v)) == 0 }
+	return target != nil && target.Status == state.NodeStatusReady && u.all(isFinal)
 }
 
 func caughtUp(volumes []*state.Volume) bool {

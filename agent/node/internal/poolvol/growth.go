@@ -43,10 +43,10 @@ type growth struct {
 	space      pool.Space // at the last attempt
 	refusal    error      // of the last attempt
 
-	needsRemount  bool // the image is larger than its mounted file system
-	restarting    bool // the tasks are being stopped for a remount, and none may start
-	remountErr    error
-	remountedAt time.Time
+	needsRemount bool // the image is larger than its mounted file system
+	restarting   bool // the tasks are being stopped for a remount, and none may start
+	remountErr   error
+	remountedAt  time.Time
 }
 
 func (g *growth) fast() bool { return time.Since(g.grewAt) < fastWithin }

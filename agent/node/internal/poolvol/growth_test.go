@@ -97,7 +97,8 @@ func TestTasksRestartOnlyWhenAVolumeThatNeedsARemountIsNearlyFull(t *testing.T) 
 		n.file(writer()) // another task starts
 		n.wantSizeMB(16)
 
-		if n.fill(file, 15); n.restarts.Load() != 1 || !n.GrowsAtNextStart(n.ctx, writer()) {
+		n.fill(file, 15)
+		if n.restarts.Load() != 1 || !n.GrowsAtNextStart(n.ctx, writer()) {
 			t.Errorf("%d restarts when it is nearly full", n.restarts.Load())
 		}
 		if _, err := n.Mount(n.ctx, writer()); err == nil {

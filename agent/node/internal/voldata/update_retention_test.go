@@ -17,7 +17,8 @@ func TestUpdateSnapshotsExpireByAge(t *testing.T) {
 		for version := 1; version <= 6; version++ {
 			req := updateRequest("default/web", version, version)
 			req.Limit = 5
-			if id := takeUpdate(t, m, req).ID; version == 3 {
+			id := takeUpdate(t, m, req).ID
+			if version == 3 {
 				a.Updates.Pinned = []string{id}
 			}
 		}

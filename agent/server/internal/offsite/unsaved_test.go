@@ -129,7 +129,8 @@ func TestDataThatNeedsABackup(t *testing.T) {
 
 func TestNamedVolumeNeedsABackupOnEachNode(t *testing.T) {
 	saved := func(v state.BackupVolume) st.Change {
-		v.Key, v.Type, v.NodeID, v.Time = "logs", "named", "b", noon.Add(time.Hour).UnixNano()
+		v.Key, v.Type, v.NodeID = "logs", "named", "b"
+		v.Time = noon.Add(time.Hour).UnixNano()
 		return st.Row(&state.Backup{ID: "1", Time: v.Time, Volumes: []state.BackupVolume{v}})
 	}
 	since := noon.UnixNano()

@@ -83,25 +83,44 @@ func (c checker) secondWriter(g *state.TaskGroup, label string) *api.Error {
 		return nil
 	}
 
-	isClusterVolume := v != nil || r.Create || r.CapacityMB > 0
-	wasWriter := old != nil && old.Volumes[label].Source == r.Source && writesWithoutMode(old, label)
-	sharedBefore := wasWriter && hasSeveralWriters(old, label)
-	if isClusterVolume && hasSeveralWriters(g, label) && !sharedBefore {
-		hint := "set per_alloc = true to give each its own volume, or " + shareMode + " if they can share it"
-		if followsDocker(g) {
-			hint = "if they can share it, set deploy.replicas in the Compose file"
-		}
-		return c.refuse(hint, "up to %d allocations of group %q would write to volume %q, which corrupts a database",
-			g.MaxCount(), g.Name, r.Source)
+	// What the stored version does already is not a change.
+	if old != nil && (old.Volumes[label].Source != r.Source || !writesWithoutMode(old, label)) {
+		old = nil
 	}
 
-	startsNoUpdate := wasWriter && overlaps(old) && !c.replaces(g.Name)
-	if overlaps(g) && !startsNoUpdate && (isClusterVolume || c.isLocalHostVolume(key)) {
-		return c.refuse("set canary = 0 and max_surge = 0 in the group's update block, or "+shareMode+
-			" if they can share it", "during an update, the old and the new allocations of group %q would write to "+
-			"volume %q, which corrupts a database", g.Name, r.Source)
+	switch isClusterVolume := v != nil || r.Create || r.CapacityMB > 0; {
+	case isClusterVolume:
+		return cmp.Or(c.replicatedWriter(old, g, label), c.overlappingWriter(old, g, label))
+	case c.isLocalHostVolume(key): // replicas on other nodes have their own directories
+		return c.overlappingWriter(old, g, label)
 	}
 	return nil
+}
+
+// replicatedWriter refuses a writer's second allocation. old is the stored group if it is a writer too, or nil.
+func (c checker) replicatedWriter(old, g *state.TaskGroup, label string) *api.Error {
+	if !hasSeveralWriters(g, label) || (old != nil && hasSeveralWriters(old, label)) {
+		return nil
+	}
+
+	hint := "set per_alloc = true to give each its own volume, or " + shareMode + " if they can share it"
+	if followsDocker(g) {
+		hint = "if they can share it, set deploy.replicas in the Compose file"
+	}
+	return c.refuse(hint, "up to %d allocations of group %q would write to volume %q, which corrupts a database",
+		g.MaxCount(), g.Name, g.Volumes[label].Source)
+}
+
+// overlappingWriter is like replicatedWriter for the allocations that an update starts early.
+func (c checker) overlappingWriter(old, g *state.TaskGroup, label string) *api.Error {
+	startsNoUpdate := old != nil && overlaps(old) && !c.replaces(g.Name)
+	if !overlaps(g) || startsNoUpdate {
+		return nil
+	}
+
+	hint := "set canary = 0 and max_surge = 0 in the group's update block, or " + shareMode + " if they can share it"
+	return c.refuse(hint, "during an update, the old and the new allocations of group %q would write to volume %q, "+
+		"which corrupts a database", g.Name, g.Volumes[label].Source)
 }
 
 // isLocalHostVolume reports whether a node offers a directory of its own disk under a key.
@@ -196,9 +215,9 @@ func (c checker) otherProjectsVolume(r state.VolumeRequest) *api.Error {
 	creates := func(other state.VolumeRequest) bool { return isSame(other) && (other.Create || other.CapacityMB > 0) }
 	for other := range c.snap.JobsByPrefix(c.Job.Namespace, "") {
 		if c.isOtherProject(other) && hasRequest(other, creates) {
+			purge := suggest.Inline("job stop --purge", other.Namespace, other.ID)
 			return c.refuse("give the volume another name or, to use the same data, mark it `external: true`; if that "+
-				"job is no longer needed, remove it with "+suggest.Inline("job stop --purge", other.Namespace, other.ID),
-				"volume %q belongs to job %q", r.Source, other.ID)
+				"job is no longer needed, remove it with "+purge, "volume %q belongs to job %q", r.Source, other.ID)
 		}
 	}
 	return nil
