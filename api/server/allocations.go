@@ -56,6 +56,9 @@ func stopAlloc(c *call) (*api.WriteResponse, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
+	if err := c.checkStopKeepsData(); err != nil {
+		return nil, err
+	}
 	return c.commit(state.StopAlloc{RequestID: c.requestID, AllocID: c.id(), Time: c.s.b.Now(),
 		NoShutdownDelay: noDelay && c.supportsShutdownDelay(),
 		PrepareFirst:    prepare && c.s.b.State.Snapshot().Level() >= feature.PrepareFirst})

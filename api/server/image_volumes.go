@@ -26,8 +26,9 @@ const (
 type inspection struct {
 	job *state.Job
 	imagevolume.Candidate
-	declared imagevolume.Declared
-	imported bool // a node has answered for the task's image
+	declared     imagevolume.Declared
+	imported     bool // a node has answered for the task's image
+	knowsRunning bool // a node has answered for the container that the task replaces
 }
 
 // inspectImages records the platforms of the images that are new to jobs, and gives the jobs the volumes that their
@@ -83,10 +84,7 @@ func (s *Server) inParallel(all []*inspection, fn func(*inspection)) {
 
 // askNodes looks up the container that a task replaces, and the task's image if it was imported.
 func (s *Server) askNodes(ctx context.Context, snap *state.Snapshot, in *inspection) {
-	if a := in.Predecessor; a != nil && !a.TerminalClient() {
-		q := api.ImageQuestion{Local: &api.LocalImage{AllocID: a.ID, Task: in.Task.Name}}
-		in.declared.Running = s.askNode(ctx, snap.Node(a.NodeID), q).VolumePaths()
-	}
+	s.askAboutPredecessor(ctx, snap, in)
 
 	img := pinning.Imported(snap, in.Task)
 	if img == nil {
@@ -100,6 +98,14 @@ func (s *Server) askNodes(ctx context.Context, snap *state.Snapshot, in *inspect
 			in.declared.Image, in.imported = answer.VolumePaths(), true
 			return
 		}
+	}
+}
+
+func (s *Server) askAboutPredecessor(ctx context.Context, snap *state.Snapshot, in *inspection) {
+	if a := in.Predecessor; a != nil && !a.TerminalClient() {
+		q := api.ImageQuestion{Local: &api.LocalImage{AllocID: a.ID, Task: in.Task.Name}}
+		answer := s.askNode(ctx, snap.Node(a.NodeID), q)
+		in.declared.Running, in.knowsRunning = answer.VolumePaths(), answer.Inspected
 	}
 }
 

@@ -87,6 +87,9 @@ func drainNode(c *call, req *api.DrainRequest) (*api.DrainResponse, error) {
 	if size > maxDrainMeta {
 		return nil, api.NewError(api.CodeInvalid, "", "Meta has %d bytes, the limit is %d", size, maxDrainMeta)
 	}
+	if err := c.checkDrainKeepsData(req.DrainSpec); err != nil {
+		return nil, err
+	}
 	if req.DryRun {
 		return planDrain(c, req.DrainSpec)
 	}
