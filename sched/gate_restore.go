@@ -118,6 +118,13 @@ func (d *jobDiff) startingRestore() *state.SnapshotRestore {
 	return nil
 }
 
+// precedesRestored reports whether an allocation was stopped before the job was reverted with its data. Its version
+// would repeat on that data what the restore has undone.
+func (d *jobDiff) precedesRestored(a *state.Alloc) bool {
+	r := d.startingRestore()
+	return r != nil && a.TerminalDesired() && a.DesiredTime <= r.Completed
+}
+
 // precedesUnrestored reports whether the job's restore was canceled, and an allocation has the version that it would
 // have undone. Only that version can run on the data, even if its node was lost before the restore started.
 func (d *jobDiff) precedesUnrestored(a *state.Alloc) bool {

@@ -196,7 +196,7 @@ func (g *groupDiff) mayRunOlder(d *jobDiff, s *slot) bool {
 // returns nil if the slot was not serving.
 func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {
 	a := s.incumbent()
-	if a == nil || g.mustComplete || d.snap.Exited(a) {
+	if a == nil || g.mustComplete || d.snap.Exited(a) || d.precedesRestored(a) {
 		return nil
 	}
 
