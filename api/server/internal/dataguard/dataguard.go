@@ -99,7 +99,7 @@ func (c checker) secondWriter(g *state.TaskGroup, label string) *api.Error {
 
 // replicatedWriter refuses a writer's second allocation. old is the stored group if it is a writer too, or nil.
 func (c checker) replicatedWriter(old, g *state.TaskGroup, label string) *api.Error {
-	if !hasSeveralWriters(g, label) || (old != nil && hasSeveralWriters(old, label)) {
+	if !hasSeveralWriters(g, label) || (old != nil && (hasSeveralWriters(old, label) || c.sharedEarlier(g, label))) {
 		return nil
 	}
 
@@ -109,6 +109,18 @@ func (c checker) replicatedWriter(old, g *state.TaskGroup, label string) *api.Er
 	}
 	return c.refuse(hint, "up to %d allocations of group %q would write to volume %q, which corrupts a database",
 		g.MaxCount(), g.Name, g.Volumes[label].Source)
+}
+
+// sharedEarlier reports whether a stored version had several writers with the same tasks. A group that was stopped or
+// scaled down may return to its replicas.
+func (c checker) sharedEarlier(g *state.TaskGroup, label string) bool {
+	return slices.ContainsFunc(c.snap.JobVersions(c.old.Namespace, c.old.ID), func(v *state.Job) bool {
+		earlier := v.Group(g.Name)
+		if earlier == nil || v.CreateIndex != c.old.CreateIndex { // the version may be that of a deleted namesake
+			return false
+		}
+		return hasSeveralWriters(earlier, label) && state.SameWork(v, c.Job, g.Name)
+	})
 }
 
 // overlappingWriter is like replicatedWriter for the allocations that an update starts early.

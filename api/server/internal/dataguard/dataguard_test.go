@@ -61,6 +61,12 @@ func TestCheck(t *testing.T) {
 	renamed := func(c *Change) {
 		c.Job.ID, c.Stops = "shop", []state.JobAt{{Namespace: state.NamespaceDefault, ID: "db"}}
 	}
+	scaledToZero := func(c *st.Cluster) {
+		current := edited(c.Job, []edit{count(0)})
+		current.Version++
+		c.Delete(c.Job)
+		c.Add(current)
+	}
 	hostVolume := func(isShared bool) st.Change {
 		return func(c *st.Cluster) {
 			c.Delete(c.Volume)
@@ -86,6 +92,11 @@ func TestCheck(t *testing.T) {
 		"batch job":              {next: []edit{count(2)}, change: func(c *Change) { c.Job.Type = state.JobTypeBatch }},
 		"before finalizing": {next: []edit{count(2)},
 			cluster: func(c *st.Cluster) { c.Level = feature.GrowingVolumes - 1 }},
+
+		"back to its replicas": {stored: []edit{compose, count(2)}, cluster: scaledToZero, change: scales},
+		"back with other tasks": {stored: []edit{count(2)}, next: []edit{newTasks}, cluster: scaledToZero,
+			want: replicas},
+		"back to more than it had": {next: []edit{count(2)}, cluster: scaledToZero, change: scales, want: replicas},
 
 		"canary":                      {next: []edit{canary}, want: overlap},
 		"surge":                       {next: []edit{surge}, want: overlap},
