@@ -33,7 +33,8 @@ type VolumeOrder struct {
 
 	// Keep, with Remove, tells the node to keep the data for a while. From level 8 on, like Undelete.
 	Keep *state.DeletedVolume `json:",omitempty"`
-	// Undelete takes back the kept data whose ID is Dir, instead of creating a directory.
+	// Undelete takes back the kept data whose ID is Dir, instead of creating a directory. With Check, it does so
+	// if there is such data.
 	Undelete bool `json:",omitempty"`
 
 	// Measure asks for VolumeWork.Size. Orders with the same value share one measurement. With Bounded, that ends once

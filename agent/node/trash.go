@@ -116,6 +116,19 @@ func (v *volumeManager) undelete(o *api.VolumeOrder) (string, error) {
 	return dir, bin.Take(o.Dir, dir)
 }
 
+// undeleteIfKept brings a directory back after the cluster was restored to a state from before its deletion. It does
+// not take the name from a later volume.
+func (v *volumeManager) undeleteIfKept(o *api.VolumeOrder) error {
+	path := v.store.Path(o.Name)
+	nameIsTaken := path != "" && path != v.store.Dir(o.Dir)
+	if nameIsTaken || !v.trash.created.Has(o.Dir) {
+		return nil
+	}
+
+	_, err := v.undelete(o)
+	return err
+}
+
 // allBins returns the bins of the directories and of the storage pool.
 func (c *Client) allBins() trash.Bins { return append(c.volumes.trash.bins(), c.pool.Pool().Trash()) }
 

@@ -164,6 +164,12 @@ func (v *volumeManager) check(order *api.VolumeOrder) (*api.VolumeWork, error) {
 		return &api.VolumeWork{Done: true, Paths: new(v.store.Paths())}, nil
 	}
 
+	if order.Undelete {
+		if err := v.undeleteIfKept(order); err != nil {
+			v.log.Warn("cannot bring back a deleted volume", "volume", order.Name, "error", err)
+		}
+	}
+
 	// A mark of the order's generation may be from a move that is newer than the order.
 	if sentIn, sent := v.store.Sent(order.Dir); sent && sentIn < order.Confirm {
 		if err := v.store.UnmarkSent(order.Dir); err != nil {

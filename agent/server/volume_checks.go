@@ -54,6 +54,9 @@ func checksDirs(snap *state.Snapshot, n *state.Node) bool {
 
 func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *state.Volume, n *state.Node) error {
 	order := &api.VolumeOrder{Name: v.Key(), Dir: v.Dir, Check: true, Confirm: v.Chosen}
+	// A check can overlap with a deletion, so only a directory that is known to be missing leaves the trash.
+	order.Undelete = v.Missing && !v.Deleted && n.Level >= feature.UndoDelete
+
 	reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 	defer cancel()
 	found, err := t.s.peers.To(n.PeerAddr).TendVolume(reqCtx, order)
