@@ -11,7 +11,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const aloneRemedy = "restore a copy with --as or, if the volumes need not match, add --alone"
+// aloneRemedy names --volume, because neither flag can be combined with --job.
+const aloneRemedy = "restore a copy with --volume and --as or, if the volumes need not match, each of them with " +
+	"--volume and --alone"
 
 // Choice is the result of ChooseRestore.
 type Choice struct {
