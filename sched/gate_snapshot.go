@@ -43,7 +43,7 @@ func gateSnapshotRequests(_ *pass, out *outcome, g *groupOutcome) {
 
 	delay := func(r request) bool {
 		u := d.snap.SnapshotDueFor(d.job, g.spec.group.Name, r.index)
-		if u == nil || r.spec.job.Version != d.job.Version {
+		if u == nil || (r.spec.job.Version != d.job.Version && !g.wasStoppedFor(d, r, u)) {
 			return false
 		}
 		d.retryAlways = true // the writers of the volume may belong to other jobs
@@ -54,6 +54,19 @@ func gateSnapshotRequests(_ *pass, out *outcome, g *groupOutcome) {
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
 		return !m.resizes && delay(m.request)
 	})
+}
+
+// wasStoppedFor reports whether an update has emptied a request's slot before the first attempt at a snapshot, as for a
+// directory that is converted. Healing the slot would start the older version only to stop it again.
+func (g *groupOutcome) wasStoppedFor(d *jobDiff, r request, u *state.UpdateSnapshot) bool {
+	isFirstAttempt := !u.Taken() && u.Error == "" && d.job.Rollout.Status == state.RolloutRunning
+	if !isFirstAttempt || r.index >= len(g.slots) {
+		return false
+	}
+
+	s := &g.slots[r.index]
+	last := s.incumbent()
+	return len(s.live) == 0 && last != nil && last.TerminalDesired()
 }
 
 func snapshotWait(u state.UpdateSnapshot) wait {

@@ -26,7 +26,7 @@ func TestRepeatedMoveNeedsNoSource(t *testing.T) {
 
 func TestSentDirectoryWaitsForTheLeaderAfterARestore(t *testing.T) {
 	generation := uint64(0)
-	v := openVolumes(t.TempDir(), nil, hclog.NewNullLogger(), nil)
+	v := openVolumes(t.TempDir(), nil, hclog.NewNullLogger(), func(string) string { return "" })
 	v.inUse = func() []string { return nil }
 	v.cluster = func() (uint64, int) { return generation, state.MaxLevel }
 	if _, err := v.store.Make("shop/db", "dir", "", volumes.Owner{}); err != nil {

@@ -191,11 +191,8 @@ func TestScaleStartAndRevert(t *testing.T) {
 
 func TestGarbageCollectionIsImmediate(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
-		batch := testJob("web", 1)
-		batch.Type = state.JobTypeBatch
-		h.must(state.RegisterJob{Job: batch})
+		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		h.must(state.RegisterJob{Job: testJob("stays", 1)})
-		h.must(state.StopJob{Namespace: "default", JobID: "stays"})
 		h.must(state.StopJob{Namespace: "default", JobID: "web"})
 		got, err := h.client("c1").CollectGarbage(t.Context())
 		if err != nil || got.Jobs != 1 {

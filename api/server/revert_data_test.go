@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -162,7 +163,7 @@ func TestOldNodeRestoresOnlyUnusedVolumes(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.updatedJob("notes")
 		n := *h.current().Node("c1")
-		n.Level--
+		n.Level = feature.UpdateSnapshots - 1
 		h.must(state.RegisterNode{Node: &n})
 
 		ctx, c, w := t.Context(), h.client("s1"), api.WriteOptions{}

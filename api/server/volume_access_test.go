@@ -173,7 +173,7 @@ func TestRestrictedTeamGetsNoUnlimitedDirectory(t *testing.T) {
 
 		req.Type = ""
 		_, err := team.CreateVolume(t.Context(), req, w)
-		if v := h.current().Volume("other/pg"); err != nil || v.Pool == nil || v.Pool.CapacityMB != 1024 {
+		if v := h.current().Volume("other/pg"); err != nil || v.Pool == nil || !v.Pool.Grows {
 			t.Errorf("created %+v, %v", v, err)
 		}
 	})

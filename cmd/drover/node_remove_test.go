@@ -44,7 +44,7 @@ func TestRemoveNodeThroughOwnAgent(t *testing.T) {
 	h.waitAllocs("web", 1, "running")
 	h.waitAllocs("pinned", 1, "running")
 	h.must("node", "eligibility", "--enable", "n1")
-	h.must("volume", "create", "data", "--node", "n2")
+	h.must("volume", "create", "data", "--node", "n2", "--type", "created")
 
 	plan := h.must("node", "remove", "--dry-run", "n2")
 	for _, want := range []string{"web.g[0] moves to n1", "pinned.g[0] cannot be placed elsewhere",

@@ -27,10 +27,10 @@ func TestApplyConvertsDirectoryWithCapacity(t *testing.T) {
 	})
 }
 
-func TestDeployListsOnlyPoolVolumes(t *testing.T) {
+func TestDeployCreatesOnlyNewVolumes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newReleaseCluster(t)
-		h.pipe("", "volume create files", 0, "")
+		h.pipe("", "volume create files --type created", 0, "")
 		h.pipe("", "deploy app:1 --detach --volume files:/files", 0, "")
 		h.pipe("", "deploy --name app --detach --volume db:/db", 0, "")
 
@@ -38,8 +38,9 @@ func TestDeployListsOnlyPoolVolumes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := j.TaskGroups[0].Update.SnapshotVolumes(); len(got) != 1 || got[0] != "db" {
-			t.Errorf("the job takes snapshots of %q, want only db", got)
+		got := j.TaskGroups[0].Volumes
+		if got["files"].Create || !got["db"].Create || got["db"].CapacityMB != 0 {
+			t.Errorf("the job requests %+v, want it to create only db, without a capacity", got)
 		}
 	})
 }

@@ -47,7 +47,7 @@ func TestVolumeNameWithSlash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.must("volume", "create", "shop/db")
+	h.must("volume", "create", "shop/db", "--type", "created")
 	for _, name := range []string{"shop/uploads", "shop/db"} {
 		file := filepath.Join(t.TempDir(), "diary.nomad.hcl")
 		text := regexp.MustCompile(`source *= "diary"`).ReplaceAll(example, []byte(`source = "`+name+`"`))

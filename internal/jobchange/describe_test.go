@@ -116,11 +116,11 @@ func TestFlagsOfDeploy(t *testing.T) {
 		{plain, deploy.JobSettings{Before: new("up"), KillTimeout: time.Second}, "before: >up; kill timeout: 30s>1s",
 			"before: up>; kill timeout: 1s>30s"},
 		{plain, deploy.JobSettings{Volume: "/d"},
-			"canaries: 1>; snapshot before updates: >s-data; volume at /d: >s-data",
-			"automatic promotion: >true; canaries: >1; snapshot before updates: s-data>; volume at /d: s-data>"},
+			"canaries: 1>; volume at /d: >s-data",
+			"automatic promotion: >true; canaries: >1; volume at /d: s-data>"},
 		{plain, deploy.JobSettings{Volume: "/d", VolumeMB: 50},
-			"canaries: 1>; snapshot before updates: >s-data; size of volume data: >50 MiB; volume at /d: >s-data",
-			"automatic promotion: >true; canaries: >1; snapshot before updates: s-data>; volume at /d: s-data>"},
+			"canaries: 1>; size of volume data: >50 MiB; volume at /d: >s-data",
+			"automatic promotion: >true; canaries: >1; volume at /d: s-data>"},
 	} {
 		next := generate(c.from, c.flags)
 		if got := describe(c.from, next); got != c.want {

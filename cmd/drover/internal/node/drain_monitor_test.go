@@ -23,6 +23,8 @@ func monitorDrain(t *testing.T, j api.JobView) string {
 			view := api.NodeView{Node: &state.Node{ID: "id", Name: "n1"}}
 			view.Drain = polls.Add(1) == 1
 			response = view
+		case "/v1/node/id/drain":
+			response = api.DrainResponse{Plan: &state.DrainPlan{}}
 		case "/v1/node/id/allocations":
 			allocs := []api.AllocListItem{}
 			if polls.Load() == 1 {

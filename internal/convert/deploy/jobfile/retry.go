@@ -287,7 +287,10 @@ func (s settingSet) addVolumes(g *state.TaskGroup, t *state.Task) {
 		v := g.Volumes[m.Volume]
 		flag := "--volume " + suggest.Quote(v.Source+":"+m.Destination)
 		if v.CapacityMB != 0 {
-			flag += fmt.Sprintf(" --volume-size %d --volume-replicas %d", v.CapacityMB, v.Replicas)
+			flag += fmt.Sprintf(" --volume-size %d", v.CapacityMB)
+		}
+		if v.CapacityMB != 0 || v.Create {
+			flag += fmt.Sprintf(" --volume-replicas %d", v.Replicas)
 		}
 		s["volume "+v.Source] = setting{flag: flag}
 	}

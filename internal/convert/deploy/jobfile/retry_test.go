@@ -126,7 +126,7 @@ func TestRetryNamesUndoneSettings(t *testing.T) {
 		"--memory 99, the image shop:3, priority in the job file",
 		"--check-path /up, --env-file FILE, --kill-timeout 1s, --platform linux/arm64, --port 81, --publish, " +
 			"--tls off, the command after --, --env KEY=..., --secret TOKEN, --host a.io, " +
-			"--volume shop-data:/data --volume-size 1024 --volume-replicas 0, --remove-env OLD",
+			"--volume shop-data:/data --volume-replicas 0, --remove-env OLD",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
