@@ -1,6 +1,7 @@
 package agenttest
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -103,8 +104,7 @@ func TestStickyDisk(t *testing.T) {
 	})
 }
 
-// TestStickyDiskWithCanary checks that a canary leaves the data to the running allocation, and that a canary that was
-// never promoted does not pass on its own disk.
+// TestStickyDiskWithCanary checks that an update with canaries is refused, and that one without them keeps the data.
 func TestStickyDiskWithCanary(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[0]
@@ -119,20 +119,17 @@ func TestStickyDiskWithCanary(t *testing.T) {
 		if err := os.WriteFile(rows(old), []byte("precious"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		release := func(version string, after *api.AllocListItem) (*api.AllocListItem, string) {
-			g.Tasks[0].Env = map[string]string{"V": version}
-			if err := c.Run(via, job); err != nil {
-				t.Fatal(err)
-			}
-			return c.waitReplaced(via, after)
+
+		g.Tasks[0].Env = map[string]string{"V": "2"}
+		if err := c.Run(via, job); !errors.Is(err, api.ErrConflict) {
+			t.Fatalf("the update with a canary returned %v, want a refusal", err)
 		}
-		canary, message := release("2", old)
-		if data, err := os.ReadFile(rows(old)); string(data) != "precious" || !canary.Canary ||
-			!strings.Contains(message, "starting with an empty disk: a canary") {
-			t.Fatalf("the old allocation has %q, %v; the canary's event is %q", data, err, message)
-		}
+
 		g.Update.Canary = 0
-		next, message := release("3", canary)
+		if err := c.Run(via, job); err != nil {
+			t.Fatal(err)
+		}
+		next, message := c.waitReplaced(via, old)
 		if data, err := os.ReadFile(rows(next)); string(data) != "precious" {
 			t.Errorf("the replacement has %q, %v; its event is %q", data, err, message)
 		}

@@ -231,7 +231,7 @@ func TestRevertDataOfASharedDatabase(t *testing.T) {
 			}
 		}
 
-		if notes := fmt.Sprint(l.mustRevertData("shop").Notes); !strings.Contains(notes, `Job "blog" also lists`) {
+		if notes := fmt.Sprint(l.mustRevertData("shop").Notes); !strings.Contains(notes, `"blog" also takes`) {
 			t.Errorf("the notes are %s", notes)
 		}
 		l.awaitRestore("pg", state.RestoreDone)

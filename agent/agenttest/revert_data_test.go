@@ -435,8 +435,14 @@ func TestAutomaticRevertDataAfterARename(t *testing.T) {
 func TestIneffectiveRevertDataIsReported(t *testing.T) {
 	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
 		for want, edit := range map[string]func(g *state.TaskGroup){
-			"":         func(*state.TaskGroup) {},
-			"canaries": func(g *state.TaskGroup) { g.Update.Canary = 1 },
+			"": func(*state.TaskGroup) {},
+			"canaries": func(g *state.TaskGroup) {
+				g.Update.Canary = 1
+				for label, r := range g.Volumes {
+					r.AccessMode = "single-node-multi-writer"
+					g.Volumes[label] = r
+				}
+			},
 			"before_deploy": func(g *state.TaskGroup) {
 				g.Tasks[0].BeforeDeploy = &state.BeforeDeploy{Command: "migrate", Timeout: time.Minute}
 			},

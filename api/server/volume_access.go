@@ -18,14 +18,28 @@ func (c *call) checkVolumeWrite(snap *state.Snapshot, namespaces ...string) erro
 	}
 	for _, namespace := range namespaces {
 		if !c.grant.Allows(api.CapVolumeWrite, namespace) {
-			err := api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
-				"permission denied: %s %s requires %s in namespace %q",
-				c.rt.Method, c.rt.Path, api.CapVolumeWrite, namespace)
-			c.audit(c.r.URL.Path, err)
-			return err
+			return c.denyVolumeWrite(fmt.Sprintf("namespace %q", namespace))
 		}
 	}
 	return nil
+}
+
+// checkSharedWrite is like checkVolumeWrite for the namespaces that a volume is shared with. It does not name them,
+// because the caller may not know of them.
+func (c *call) checkSharedWrite(o *state.VolumeOwner) error {
+	for _, namespace := range o.SharedWith {
+		if !c.grant.Allows(api.CapVolumeWrite, namespace) {
+			return c.denyVolumeWrite("every namespace that the volume is shared with")
+		}
+	}
+	return nil
+}
+
+func (c *call) denyVolumeWrite(where string) error {
+	err := api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
+		"permission denied: %s %s requires %s in %s", c.rt.Method, c.rt.Path, api.CapVolumeWrite, where)
+	c.audit(c.r.URL.Path, err)
+	return err
 }
 
 // writableVolume returns the volume in the path, if the caller may change it.

@@ -14,7 +14,7 @@ import (
 func (c *call) importTarget(snap *state.Snapshot) (*volumeEntry, error) {
 	e, err := c.writableVolume(snap)
 	if err == nil {
-		err = cmp.Or(c.checkVolumeWrite(snap, e.owner.SharedWith...), c.checkDataAccess(e, true))
+		err = cmp.Or(c.checkSharedWrite(e.owner), c.checkDataAccess(e, true))
 	}
 	if err == nil && e.row == nil {
 		err = errNamedVolume(c.id(), "imported into")

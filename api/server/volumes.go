@@ -179,7 +179,7 @@ func setNoBackup(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Vo
 func (c *call) configurableVolume(snap *state.Snapshot) (*volumeEntry, error) {
 	e, err := c.writableVolume(snap)
 	if err == nil {
-		err = c.checkVolumeWrite(snap, e.owner.SharedWith...)
+		err = c.checkSharedWrite(e.owner)
 	}
 	return e, err
 }
@@ -291,7 +291,7 @@ func deleteVolume(c *call) (*api.WriteResponse, error) {
 		return &api.WriteResponse{Index: index, RequestID: c.requestID}, nil
 	}
 	if err == nil {
-		err = c.checkVolumeWrite(snap, e.owner.SharedWith...)
+		err = c.checkSharedWrite(e.owner)
 	}
 	if err != nil {
 		return nil, err

@@ -92,6 +92,7 @@ func (f *file) group(g *Group) {
 
 	for _, name := range g.Volumes {
 		f.line("volume %q {\ntype = \"host\"\nsource = %q", name, name)
+		f.line(`access_mode = "single-node-multi-writer"`) // for replicas and canaries
 		f.lineIf(InPool(name) && g.MaxLoss != "", "max_loss = %q", g.MaxLoss)
 		f.lineIf(InPool(name) && g.Backup != "", "backup = %s", g.Backup)
 		f.lineIf(g.Creates, "create = true\norigin = %q\nformer_sources = [%q]", "soak:./"+name, name+"-former")
