@@ -82,7 +82,7 @@ func (w snapshotWorld) record(failure string) {
 	if failure == "" {
 		cmd.Taken = []state.UpdateSnapshot{{
 			Volume: u.Volume, Name: u.Name, ID: fmt.Sprint(w.now), Time: w.now, Generation: v.Pool.Generation,
-			AfterStop: len(w.snap().PrimaryWriters(v)) == 0,
+			PoolID: v.Pool.ID, AfterStop: len(w.snap().PrimaryWriters(v)) == 0,
 		}}
 	}
 	w.must(cmd)

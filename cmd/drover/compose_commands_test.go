@@ -99,7 +99,7 @@ func TestDeleteJobWithVolumes(t *testing.T) {
 		h.file("compose.yml", "name: shop\nvolumes: {own: {}, both: {name: both}, outside: {external: true}}\n"+
 			"services: {db: {image: "+kubeImage+", volumes: [own:/a, both:/b, outside:/c, ./data:/d, /e]}}")
 		h.pipe("", "apply -f $TMP/compose.yml", 0, "")
-		h.pipe("{name: blog, volumes: {both: {name: both}}, services: {web: {image: "+kubeImage+
+		h.pipe("{name: blog, volumes: {both: {external: true}}, services: {web: {image: "+kubeImage+
 			", volumes: [both:/b]}}}", "apply -f -", 0, "")
 		h.must("job", "stop", "blog")
 

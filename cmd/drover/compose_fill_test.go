@@ -26,7 +26,7 @@ func TestApplyFillsVolumesOnce(t *testing.T) {
 			}
 		}
 		leaveUnfilled := func(name string) (path string) {
-			req := api.VolumeCreateRequest{Name: name, Unfilled: true}
+			req := api.VolumeCreateRequest{Name: name, Unfilled: true, Type: api.VolumeTypeCreated}
 			if _, err := h.api.CreateVolume(t.Context(), req, api.WriteOptions{}); err != nil {
 				t.Fatal(err)
 			}

@@ -43,7 +43,7 @@ func TestFailedReleaseSuggestsRevert(t *testing.T) {
 		h.pipe("", "apply --wait -f $TMP/compose.yml", 0, "")
 
 		h.file("compose.yml", project+", healthcheck: {test: [CMD, exit, '1']}}}}")
-		h.pipe("", "apply --wait -f $TMP/compose.yml", 1, "run: drover stack revert shop\n")
+		h.pipe("", "apply --wait -f $TMP/compose.yml", 1, "run: drover stack revert --data shop\n")
 	})
 }
 
@@ -84,7 +84,8 @@ func TestRevertSkipsUnchangedApplyOfCI(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		file := h.must("deploy", "app:1", "--volume", "/data", "--env", "THEME=light", "--print")
+		file := h.must("deploy", "app:1", "--volume", "/data", "--volume-size", "64MiB", "--env", "THEME=light",
+			"--print")
 		const apply = "apply --wait --stack shop -f $TMP/app.hcl"
 		for _, theme := range []string{"light", "dark"} {
 			h.file("app.hcl", strings.Replace(file, "light", theme, 1))

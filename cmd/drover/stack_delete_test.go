@@ -52,7 +52,7 @@ func TestStackDelete(t *testing.T) {
 		apply(own, "{external: true}", "")
 
 		// Only an earlier version of this job uses the volume and the image.
-		h.pipe("{name: blog, volumes: {both: {name: both}}, services: {web: {image: '"+reused+
+		h.pipe("{name: blog, volumes: {both: {external: true}}, services: {web: {image: '"+reused+
 			"', volumes: [both:/b]}}}", "apply -f -", 0, "")
 		h.pipe("{name: blog, services: {web: {image: "+kubeImage+"}}}", "apply -f -", 0, "")
 		h.file("compose.yml", "{name: shop, services: {db: {image: "+kubeImage+", environment: {PASSWORD: $DB_PW}}}}")
