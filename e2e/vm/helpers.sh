@@ -14,7 +14,7 @@ want() { [ "$2" = "$3" ] || fail "$1: got '$2', want '$3'"; }
 eventually() {
   local deadline=$((SECONDS + 300))
   until "$@"; do
-    [ $SECONDS -lt $deadline ] || fail "still failing after five minutes: $*"
+    [ $SECONDS -lt $deadline ] || fail "still failing after five minutes: $*" || return # $(...) turns off set -e
     sleep 2
   done
 }
