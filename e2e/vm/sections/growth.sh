@@ -16,7 +16,8 @@ growth_image_mb() { on m2 "du -m --apparent-size /var/lib/drover/pool/xfs/volume
 growth_recorded() { [ "$(growth_row_mb "$1")" = "$(growth_image_mb)" ]; }
 growth_dd() { on m2 "dd if=/dev/zero of=$root/large bs=1M count=$GROWTH_MB conv=fsync"; }
 growth_touch() { on m2 "mkdir $root/many && cd $root/many && seq $GROWTH_FILES | xargs touch && sync -f ."; }
-growth_has_image() { on "$1" "ls /var/lib/drover/pool/xfs/volumes/$id/snapshots/replica-*.img"; }
+growth_replica_sum() { on m1 "drover volume export cut --node m1 | tar -xO --wildcards '*kept' | sha256sum"; }
+growth_replicated() { [ "$(growth_replica_sum)" = "$1" ]; }
 
 growth_install() {
   local join
@@ -69,7 +70,7 @@ growth_power_cut() {
   local boot size sum writer
   growth_start cut --replicas 1
   sum=$(on m2 "head -c 64M /dev/urandom | tee $root/kept | sha256sum && sync $root/kept")
-  eventually growth_has_image m1
+  eventually growth_replicated "$sum"
   boot=$(boot_id m2)
   size=$(growth_image_mb)
 
@@ -79,6 +80,7 @@ growth_power_cut() {
   on m2 "until [ \$(stat -c %s /var/lib/drover/pool/xfs/volumes/$id/live.img) -gt $((size << 20)) ]; do sleep .01; done"
   cut_power m2
   wait $writer || : # its connection has closed
+  want 'checksum on the replica during the power cut' "$(growth_replica_sum)" "$sum"
   power_on m2
   await_boot m2 "$boot"
 
@@ -93,5 +95,5 @@ growth_power_cut() {
   eventually on m1 "test -e /var/lib/drover/pool/xfs/volumes/$id/live.img"
   on m1 "e2fsck -fn /var/lib/drover/pool/xfs/volumes/$id/live.img"
   on m1 drover volume export cut cut.tar
-  want 'checksum on the replica' "$(on m1 "tar -xOf cut.tar --wildcards '*kept' | sha256sum")" "$sum"
+  want 'checksum after the move' "$(on m1 "tar -xOf cut.tar --wildcards '*kept' | sha256sum")" "$sum"
 }
