@@ -117,7 +117,7 @@ func (s *isolation) prepare(t *testing.T) {
 
 	command(t, s.server, 0, "namespace", "apply", "bank")
 	s.victim(t, 0, "var", "put", canary+"/db", "password="+canary+"-secret")
-	s.victim(t, 0, "volume", "create", "--node", s.server.Name, canary+"-ledger")
+	s.victim(t, 0, "volume", "create", "--type", "created", "--node", s.server.Name, canary+"-ledger")
 	s.victim(t, 0, "job", "run", s.file(t, container{ID: canary, Config: `volumes = ["data:/data"]`,
 		Group: routed(canary, `ingress { hosts = ["`+victimHost+`"] }`) + ledger,
 		Env:   map[string]string{"PASSWORD": "${secret.db.password}"},
