@@ -214,7 +214,7 @@ func (c *call) revertCommand(kind string, version *uint64) string {
 }
 
 // maxRevertChoices limits the commands in a refusal.
-const maxRevertChoices = 4
+const maxRevertChoices = 10
 
 // revertChoices returns the commands that name a version to revert to, each with the age of its data. It leaves out
 // the versions that have failed, and those that would be refused.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/fields"
+	"github.com/drover-io/drover/state"
 )
 
 // schemas converts Go types to JSON schemas, following encoding/json. Structs become named components.
@@ -40,7 +41,8 @@ func (s *schemas) markRequest(t reflect.Type) {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		s.markRequest(t.Elem())
 	case reflect.Struct:
-		if s.requested[t] {
+		// Only agents send a deleted volume, and always whole. It must not make the fields of all volumes optional.
+		if s.requested[t] || t == reflect.TypeFor[state.DeletedVolume]() {
 			return
 		}
 		s.requested[t] = true
