@@ -64,6 +64,11 @@ func (g *groupOutcome) wasStoppedFor(d *jobDiff, r request, u *state.UpdateSnaps
 		return false
 	}
 
+	// After a move or a failover, the older version continues as it would without an update.
+	if v := d.snap.Volume(u.Volume); v == nil || v.Pool == nil || v.Pool.Generation > 1 {
+		return false
+	}
+
 	s := &g.slots[r.index]
 	last := s.incumbent()
 	return len(s.live) == 0 && last != nil && last.TerminalDesired()
