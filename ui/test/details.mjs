@@ -54,7 +54,7 @@ test("short IDs work in URLs, and a lost allocation has no running task and one 
 test("the servers page shows each server's snapshot schedule", async () => {
   await open("servers");
   await expectText("singletons stop");
-  await expectText("Not scheduled");
+  await expectText("of at most 24 in");
 
   const Files = [{ Time: (Date.now() - 3 * 3600e3) * 1e6, Confirmed: 0, Bytes: 2048 }];
   const json = { Interval: 3600e9, Retain: 24, Directory: "/backup", Files, LastError: "no space left on device" };
