@@ -32,7 +32,7 @@ test("volumes of all types are listed, and a job links to its volumes", async ()
   const NodeID = nodes.find((n) => n.Name === "ams-02").ID;
   const Policy = { Replicas: 1, ReplicationInterval: 1e9 };
   await call(cluster.url, "PUT", "/v1/volumes", { Name: "ledger", NodeID, CapacityMaxMB: 64, Policy });
-  await call(cluster.url, "PUT", "/v1/volumes", { Name: "shop/uploads", NodeID });
+  await call(cluster.url, "PUT", "/v1/volumes", { Name: "shop/uploads", NodeID, Type: "created" });
   await submit(cluster.url, job);
   await open("volumes");
   await page.getByRole("row", { name: "ledger ready pool ams-02 64 MiB 1 of 1 ledger" }).waitFor();
