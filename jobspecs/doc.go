@@ -28,9 +28,8 @@
 //  4. Decide in state/job_compare.go what a change does to running allocations. Most fields of groups and tasks replace
 //     them, unless restartFieldsOf clears the field. List the field, its level and its effect in jobFields in
 //     state/job_fields_test.go.
-//  5. If nodes read the field, keep the group off older agents, which would ignore it. Report the setting from a method
-//     like TaskGroup.PodFeature, which covers only level 5. Call a new level's method first in agentFilter
-//     (sched/filter_node.go), and list it in agentFeatures in state/job_fields_test.go.
+//  5. If nodes read the field, keep the group off older agents, which would ignore it. Add a filter to package sched
+//     that compares Node.Level with the field's level, and list it in agentFeatures in state/job_fields_test.go.
 //  6. Implement it in package sched or runtime. For drivers, add it to runtime.TaskSpec in runtime/driver.go, set it in
 //     runtime/spec.go, and handle it in runtime/containerd and runtime/exec. If it gives access to the host, restrict
 //     it in state/namespace_host_access.go.

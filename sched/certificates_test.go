@@ -19,16 +19,17 @@ func TestCertificateLifecycle(t *testing.T) {
 		{Rule: "Host(`Shop.test`)", Certificate: state.TLSAuto}, {Rule: "Host(`plain.test`)"},
 		{Rule: "Host(`tag.test`) || Host(`*.tag.test`) || Host(`192.0.2.1`)", Certificate: state.TLSResolver},
 	}}}}
-	if cmd, _ := CertificateWishes(w.snap(), table, true, 0); len(cmd.Wishes) != 2 || cmd.Wishes[1].Host != "tag.test" {
+	hostsOnly, withTags := CertificateOptions{}, CertificateOptions{Resolvers: true}
+	if cmd, _ := withTags.Wishes(w.snap(), table, 0); len(cmd.Wishes) != 3 || cmd.Wishes[2].Host != "tag.test" {
 		t.Errorf("with Traefik's tags: %+v", cmd)
 	}
 	term := w.snap().LeadTerm()
 	due := func(at time.Duration, directory string, want ...string) {
 		t.Helper()
-		cmd, _ := CertificateWishes(w.snap(), table, false, int64(at))
+		cmd, _ := hostsOnly.Wishes(w.snap(), table, int64(at))
 		cmd.Term = term
 		w.must(cmd)
-		if again, _ := CertificateWishes(w.snap(), table, false, int64(at)); len(again.Wishes) > 0 ||
+		if again, _ := hostsOnly.Wishes(w.snap(), table, int64(at)); len(again.Wishes) > 0 ||
 			len(again.Forget) > 0 {
 			t.Errorf("at %s: the command is not idempotent: %+v", at, again)
 		}
@@ -220,7 +221,7 @@ func TestCertificateShares(t *testing.T) {
 		greedy := certificateRoute(namespace, "a.test", names...)
 		for _, s := range []state.NetService{greedy, certificateRoute("bank", "z.test")} {
 			table.Services = append(table.Services, s)
-			cmd, _ := CertificateWishes(w.snap(), table, true, 0)
+			cmd, _ := CertificateOptions{Resolvers: true}.Wishes(w.snap(), table, 0)
 			if s.Namespace == "bank" && len(cmd.Wishes)+len(cmd.Forget) != 1 {
 				t.Errorf("%s: one new host changes %d certificates", namespace, len(cmd.Wishes)+len(cmd.Forget))
 			}

@@ -20,16 +20,8 @@ type CertificateOptions certificates.Options
 // UsesDNS reports whether a name is validated with a DNS-01 challenge.
 func (o CertificateOptions) UsesDNS(name string) bool { return certificates.Options(o).UsesDNS(name) }
 
-// CertificateWishes returns the command that updates the set of hosts that need certificates to match the routes in
-// table. It ignores wildcards, as feature level 3 requires. If resolvers is set, Traefik's certresolver tags count as
-// requests. left is the number of hosts omitted because of a limit.
-func CertificateWishes(
-	snap *state.Snapshot, table *state.NetTable, resolvers bool, date int64,
-) (cmd state.WantCertificates, left int) {
-	return certificates.HostWishes(snap, table, resolvers, date)
-}
-
-// Wishes is like CertificateWishes, but includes wildcards, and omits the hosts that they cover.
+// Wishes returns the command that updates the set of hosts that need certificates to match the routes in table. It
+// includes wildcards, and omits the hosts that they cover. left is the number of hosts omitted because of a limit.
 func (o CertificateOptions) Wishes(
 	snap *state.Snapshot, table *state.NetTable, date int64,
 ) (cmd state.WantCertificates, left int) {

@@ -113,7 +113,7 @@ func (f *forecast) leaving(p *pass, out *outcome) []stop {
 // afterStops returns a private snapshot in which the stops are made, and the job's stopped allocations have exited. It
 // returns nil if that changes nothing.
 func afterStops(snap *state.Snapshot, job *state.Job, stops []stop, now int64) *state.Snapshot {
-	b := &planBuilder{unlimited: true, level: snap.Level()}
+	b := &planBuilder{unlimited: true}
 	b.stop(job, stops)
 	b.plan.Term, b.plan.Time = snap.LeadTerm(), now
 	next, _ := snap.With(snap.Index()+1, snap.LeadTerm(), b.plan) // a rejected stop changes nothing

@@ -15,8 +15,8 @@ var classFilters = []classFilter{
 // nodeFilters check free resources and other properties that differ within a class.
 var nodeFilters = []filter{
 	uniqueFilter{}, volumeFilter{}, cpuFilter{}, memoryFilter{}, diskFilter{}, coresFilter{}, deviceFilter{},
-	portFilter{}, addressFilter{}, hostNetworkFilter{}, agentFilter{}, singletonFilter{}, distinctFilter{},
-	quotaFilter{}, passiveFilter{},
+	portFilter{}, addressFilter{}, hostNetworkFilter{}, singletonFilter{}, distinctFilter{}, quotaFilter{},
+	passiveFilter{},
 }
 
 // Filter names. They are part of the API and must not change.
@@ -38,7 +38,6 @@ const (
 	filterHosts       = "distinct_hosts"
 	filterProperty    = "distinct_property"
 	filterVolume      = "volume"
-	filterAgent       = "agent version"
 	filterSingleton   = "singleton"
 	filterQuota       = "quota"
 	filterEveryNode   = "one per node"

@@ -3,10 +3,8 @@ package sched
 import (
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
@@ -68,60 +66,6 @@ func (ineligible) filter() string         { return filterEligibility }
 func (ineligible) text(*groupSpec) string { return "node is not eligible for scheduling" }
 func (ineligible) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return "enable scheduling on nodes: drover node eligibility --enable ID", len(nodes)
-}
-
-// agentFilter excludes nodes whose agent would ignore settings of the group, or the amounts that vertical scaling has
-// set.
-type agentFilter struct{}
-
-func (agentFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
-	switch {
-	case spec.job.ScheduleOf != "" && n.node.Level < feature.Releases: // it would not resolve the project's names
-		return []reason{oldAgent{"the schedule of a group"}}
-	case n.node.Level >= feature.Docker:
-	case spec.job.OneOff != nil:
-		return []reason{oldAgent{"one-off containers"}}
-	case spec.group.DockerFeature() != "":
-		return []reason{oldAgent{spec.group.DockerFeature()}}
-	case spec.job.NeedsImageDefaults(spec.group):
-		return []reason{oldAgent{"the defaults of a job that was created at level 6"}}
-	case n.node.Level >= feature.Pods:
-	case spec.group.PodFeature() != "":
-		return []reason{oldAgent{spec.group.PodFeature()}}
-	case n.node.Level >= 4:
-	case spec.scaled:
-		return []reason{oldAgent{"vertical scaling"}}
-	// A system job would be stopped on the node instead of moving to another; see identityWarnings.
-	case spec.group.HasIdentities() && !state.OnEveryNode(spec.job.Type):
-		return []reason{oldAgent{"workload identities"}}
-	}
-	return nil
-}
-
-// identityWarnings names the nodes on which the tasks of a system job get no tokens.
-func identityWarnings(snap *state.Snapshot, job *state.Job) []string {
-	if !state.OnEveryNode(job.Type) || job.WithoutIdentities() == job {
-		return nil
-	}
-	var old []string
-	for n := range snap.Nodes() {
-		if n.Level < state.IdentityLevel && n.Status != state.NodeStatusDown && inPool(job.NodePool, n.NodePool) {
-			old = append(old, n.Name)
-		}
-	}
-	if len(old) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("identity has no effect on nodes with an older agent (%d, such as %s): upgrade them, "+
-		"then run `drover job restart --reschedule`", len(old), slices.Min(old))}
-}
-
-type oldAgent struct{ feature string }
-
-func (oldAgent) filter() string           { return filterAgent }
-func (o oldAgent) text(*groupSpec) string { return "node's agent is too old for " + o.feature }
-func (oldAgent) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
-	return "upgrade the agents of nodes", len(nodes)
 }
 
 type poolFilter struct{}

@@ -23,11 +23,7 @@ func singletonWarnings(job *state.Job) (out []string) {
 type singletonFilter struct{}
 
 func (singletonFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
-	switch {
-	case !spec.group.Singleton:
-	case n.node.Level < 4:
-		return []reason{noFencing{"its agent is too old"}}
-	case n.node.Attributes[state.AttrNoFencing] != "":
+	if spec.group.Singleton && n.node.Attributes[state.AttrNoFencing] != "" {
 		return []reason{noFencing{n.node.Attributes[state.AttrNoFencing]}}
 	}
 	return nil

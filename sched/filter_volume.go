@@ -18,15 +18,6 @@ import (
 type volumeFilter struct{}
 
 func (volumeFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
-	// An agent below level 4 would give a canary the disk of the allocation that is still running.
-	if g := spec.group; g.EphemeralDisk.Sticky && g.Update.Canary > 0 && n.node.Level < 4 {
-		out = append(out, volumeConflict{state.VolumeTrouble{
-			Text: "the agent is too old for canaries with a sticky disk", Remedy: "upgrade the agent"}})
-	}
-	if n.node.Level < 4 && spec.group.MountsInlineShares() {
-		out = append(out, volumeConflict{state.VolumeTrouble{
-			Text: "the agent is too old to mount network shares", Remedy: "upgrade the agent"}})
-	}
 	for i := range spec.volumes {
 		if r := volumeReason(spec, &spec.volumes[i], n); r != nil {
 			out = append(out, r)

@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/platform"
 	"github.com/drover-io/drover/state"
 )
 
@@ -28,7 +26,6 @@ type fleet struct {
 	reserved fleetReservations
 
 	hasIsolated bool
-	lacksLogins bool // some agent is too old for registry logins
 }
 
 // fleetNode holds the static properties of a node. Nodes share a class if they have the same size and differ only in
@@ -94,10 +91,8 @@ func (f *fleet) indexSpecialNodes() {
 	f.shrunk = nil
 	f.draining = nil
 	f.hasIsolated = false
-	f.lacksLogins = false
 	for pos, n := range f.nodes {
 		f.hasIsolated = f.hasIsolated || n.isolated
-		f.lacksLogins = f.lacksLogins || n.node.Level < feature.RegistryLogins
 		if n.node.Drain != nil {
 			f.draining = append(f.draining, pos)
 		}
@@ -342,7 +337,6 @@ func classKey(n *state.Node) string {
 	part(n.Datacenter)
 	part(state.PoolOf(n.NodePool))
 	part(n.NodeClass)
-	part(strconv.FormatBool(platform.ReportsEmulators(n)))
 	for _, size := range []int{n.Resources.CPU, n.Resources.MemoryMB, n.Resources.MHzPerCore} {
 		part(strconv.Itoa(size))
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
@@ -103,7 +102,7 @@ func (p *pass) needsPreparation(d *jobDiff, r *request, old *state.Alloc) bool {
 // mustPrepare is like needsPreparation, also in a dry run.
 func (d *jobDiff) mustPrepare(r *request, old *state.Alloc) bool {
 	// An allocation that a user has stopped never waits.
-	if d.snap.Level() < feature.PrepareFirst || old.MustMigrate() || d.unreachable[old] {
+	if old.MustMigrate() || d.unreachable[old] {
 		return false
 	}
 
@@ -172,7 +171,7 @@ func (p *pass) nodeToPrepare(d *jobDiff, g *groupOutcome, r *request, old *state
 	}()
 
 	indifferent := s.spec.affinities == nil && len(s.spec.spreads) == 0 && s.preparedNode(r.index) < 0
-	if indifferent && !old.Migrate && s.feasible(home) && !s.lacksLogin(home) {
+	if indifferent && !old.Migrate && s.feasible(home) {
 		return home
 	}
 	if pos := g.findNode(r.spec, r.index, p.salt); pos >= 0 {

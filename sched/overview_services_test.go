@@ -30,10 +30,7 @@ func TestHealthReportsARouteThatIsNotServed(t *testing.T) {
 	w := with(nil, "traefik.http.routers.a.entrypoints=lan")
 	reports(w, "drover ingress entrypoint set lan --port 80,443 --allow private")
 	w.must(state.ConfigureIngress{EntryPoint: &state.EntryPoint{Name: "lan", Ports: []int{443}}})
-	w.node("n1", func(n *state.Node) { n.Level = state.MaxLevel })
 	w.expect("the entry point exists")
-	w.node("n1", func(n *state.Node) { n.Level = 3 })
-	w.expect("the agent does not know entry points", "service: n1 ingress is not serving all routes")
 
 	w = with(&state.Ingress{Hosts: []string{"bank.example.com"}})
 	w.expect("no other namespace owns the host")

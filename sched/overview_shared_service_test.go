@@ -19,15 +19,13 @@ func bridgeJob(name string, in *state.Ingress, allowFrom ...string) *state.Job {
 
 func TestHealthOfSharedService(t *testing.T) {
 	for _, c := range []struct {
-		level           int
 		allowFrom, want []string
 	}{
-		{level: 5},
-		{level: 5, allowFrom: []string{"none"}, want: []string{"a route is not being served"}},
-		{level: 4, want: []string{"allocations may share an IP address", "ingress may expose private ports"}},
+		{},
+		{allowFrom: []string{"none"}, want: []string{"a route is not being served"}},
 	} {
 		w := newWorld(t, Options{})
-		w.node("n1", withPodNetwork(true), func(n *state.Node) { n.Level = c.level })
+		w.node("n1", withPodNetwork(true))
 		w.register(bridgeJob("public", &state.Ingress{Hosts: []string{"example.com"}}))
 		w.register(bridgeJob("private", nil, c.allowFrom...))
 		w.converge()
@@ -40,7 +38,7 @@ func TestHealthOfSharedService(t *testing.T) {
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, c.want) {
-			t.Errorf("level %d, allow_from %q: got %q, want %q", c.level, c.allowFrom, got, c.want)
+			t.Errorf("allow_from %q: got %q, want %q", c.allowFrom, got, c.want)
 		}
 	}
 }

@@ -192,17 +192,3 @@ func TestWorkerThatNeverRegistersIsReported(t *testing.T) {
 		}
 	}
 }
-
-func TestDatacenterThatARollbackRenamesIsReported(t *testing.T) {
-	for pattern, want := range map[string]bool{"dc1": true, "*": false} {
-		w := newWorld(t, Options{})
-		w.node("a", func(n *state.Node) { n.Site = "cloud" })
-		w.register(job("web", func(j *state.Job) { j.Datacenters = []string{pattern} }))
-		w.converge()
-		w.node("a", func(n *state.Node) { n.Site, n.Datacenter, n.Level = "cloud", "cloud", 5 })
-
-		if got := fmt.Sprint(w.overview().Warnings); strings.Contains(got, "--dc") != want {
-			t.Errorf("a job for %s: %s", pattern, got)
-		}
-	}
-}

@@ -150,7 +150,7 @@ func (p *pass) couldPreempt(s *search, rep *replacement) bool {
 	home := s.fleet.position(rep.old.NodeID)
 	s.slot, s.replaces = r.index+1, rep.old
 	defer func() { s.replaces = nil }()
-	if home >= 0 && s.eligible(home) && s.fleet.nodes[home].node.Level >= 3 {
+	if home >= 0 && s.eligible(home) {
 		node := pr.afterEviction(s, home, append(allocsOf(pr.preemptible(rep.to, home)), rep.old))
 		if s.spec.fits(node) {
 			if !slices.ContainsFunc(node.withheld(s.spec), func(g grant) bool { return !g.footprint.empty() }) {
@@ -438,7 +438,7 @@ var preemptFlags = map[string]string{
 // suggestPreemption suggests enabling preemption for the job's type if it is disabled and would help.
 func (p *pass) suggestPreemption(g *groupOutcome) []state.Suggestion {
 	job := g.spec.job
-	if p.mayPreempt(job) || p.snap.Level() < 3 || len(g.unplaced()) == 0 {
+	if p.mayPreempt(job) || len(g.unplaced()) == 0 {
 		return nil
 	}
 	s := g.searchFor(g.unplaced()[0].spec)

@@ -87,7 +87,7 @@ func (pr *preemptor) lowerBounds(s *search, r *request) (out []lowerBound) {
 
 // lowerBoundOn computes a node's bound from its resources and static ports. It reports false if they rule the node out.
 func (pr *preemptor) lowerBoundOn(s *search, pos int) (l lowerBound, possible bool) {
-	if !s.eligible(pos) || s.fleet.nodes[pos].node.Level < 3 || len(s.tentative[pos]) > 0 {
+	if !s.eligible(pos) || len(s.tentative[pos]) > 0 {
 		return l, false
 	}
 	allocs := pr.allocsOn(pos)
@@ -319,7 +319,7 @@ func (q requeueSet) eachPreempting(pr *preemptor, positions map[int]bool, yield 
 // wouldFit reports whether an allocation would fit on a node if all preemptible allocations were evicted.
 func (pr *preemptor) wouldFit(spec *groupSpec, pos int) bool {
 	n := candidateNode{freeNode: pr.fleet.nodeAt(pos), pos: pos}
-	if !n.ready() || n.node.Level < 3 {
+	if !n.ready() {
 		return false
 	}
 	allocs := pr.allocsOn(pos)

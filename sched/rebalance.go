@@ -180,13 +180,8 @@ func (s *search) improvement(a *state.Alloc, from, to int) string {
 
 // balances reports whether a scorer's result is a reason to move an allocation.
 func (s *search) balances(sc scorer) bool {
-	switch sc.(type) {
-	case fitScorer:
-		return s.algorithm != BinPack
-	case loginScorer: // a running allocation has its image
-		return false
-	}
-	return true
+	_, isFit := sc.(fitScorer)
+	return !isFit || s.algorithm != BinPack
 }
 
 // balanceScore returns the part of a node's score that is a reason to move an allocation.

@@ -46,7 +46,7 @@ func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Comman
 	seed := next.seed()
 	p := &pass{
 		snap: snap, now: now, salt: salt(seed), evacuations: next.fleet.evacuations(), algorithm: opts.Algorithm,
-		capacity: newCapacity(next.fleet, now), builder: &planBuilder{maxAllocs: opts.PlanCopies, level: snap.Level()},
+		capacity: newCapacity(next.fleet, now), builder: &planBuilder{maxAllocs: opts.PlanCopies},
 	}
 	p.capacity.ingress = sync.OnceValue(snap.IngressPorts)
 	truncated := p.run(jobs, next.requeue)

@@ -307,11 +307,11 @@ func TestBeforeFailsFastWithoutItsSecret(t *testing.T) {
 	w.wantFailure("no such variable")
 }
 
-func TestBeforeNeedsCurrentAgent(t *testing.T) {
+func TestBeforeThatFitsNowhereFails(t *testing.T) {
 	w := newBeforeWorld(t)
 	w.exit(0)
 	for _, name := range []string{"n1", "n2", "n3"} {
-		w.node(name, func(n *state.Node) { n.Level = 5 })
+		w.node(name, func(n *state.Node) { n.Drivers = nil })
 	}
 	w.deploy("v2")
 	w.now += int64(time.Hour)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -50,7 +49,7 @@ func (g *groupDiff) keepsLost(d *jobDiff, a *state.Alloc) bool {
 func (g *groupDiff) mayOverlap(d *jobDiff, a *state.Alloc) bool {
 	group := g.spec.group
 	isPlainService := d.job.Type == state.JobTypeService && !group.MayComplete() && !g.retained && !g.added
-	if !isPlainService || group.Disconnect != nil || d.snap.Level() < feature.KeepLost {
+	if !isPlainService || group.Disconnect != nil {
 		return false
 	}
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
@@ -43,7 +42,6 @@ type planBuilder struct {
 	bytes     int
 	maxAllocs int
 	unlimited bool // a dry run has no size limits
-	level     int  // the cluster's feature level
 
 	preemptedJobs map[state.JobKey]bool // jobs with allocations that the plan preempts
 }
@@ -147,18 +145,16 @@ func (b *planBuilder) stop(job *state.Job, stops []stop) {
 		}
 		rec.Index = append(rec.Index, -1)
 		rec.Node = append(rec.Node, -1)
-		rec.Stop = append(rec.Stop, b.stopRef(s.alloc, s.description))
+		rec.Stop = append(rec.Stop, stopRef(s.alloc, s.description))
 		b.allocs++
 		b.bytes += placeBytes + stopCost(s.alloc, s.description.text)
 	}
 }
 
-func (b *planBuilder) stopRef(a *state.Alloc, why stopReason) state.StopRef {
-	ref := state.StopRef{AllocID: a.ID, ModifyIndex: a.ModifyIndex, Desired: state.DesiredStop, Description: why.text}
-	if b.level >= cause.Level {
-		ref.Cause = why.cause
+func stopRef(a *state.Alloc, why stopReason) state.StopRef {
+	return state.StopRef{
+		AllocID: a.ID, ModifyIndex: a.ModifyIndex, Desired: state.DesiredStop, Description: why.text, Cause: why.cause,
 	}
-	return ref
 }
 
 // placement is a request that has been assigned a node.
@@ -250,7 +246,7 @@ func (b *planBuilder) add(rec *state.PlanRecord, f *fleet, r *placement, s shape
 	if s.stops {
 		var ref state.StopRef
 		if r.stop != nil {
-			ref = b.stopRef(r.stop, r.description)
+			ref = stopRef(r.stop, r.description)
 		}
 		rec.Stop = append(rec.Stop, ref)
 	}

@@ -239,7 +239,7 @@ func (d *jobDiff) missesScaledSize(a *state.Alloc, to *groupSpec) bool {
 		return true
 	}
 	n := d.snap.Node(a.NodeID)
-	if n == nil || n.Level < 4 {
+	if n == nil {
 		return false
 	}
 	// memory_max is not compared: toggling oversubscription does not affect running allocations.

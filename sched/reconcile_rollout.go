@@ -83,7 +83,7 @@ func (d *jobDiff) conflictsWithRollout(s stop) bool {
 // allocations become healthy.
 func (d *jobDiff) mayRecover() bool {
 	r := d.job.Rollout
-	return !d.job.Stop && r.Failed() && !r.AwaitsBefore() && !r.AwaitsSnapshots() && d.snap.Level() >= 4
+	return !d.job.Stop && r.Failed() && !r.AwaitsBefore() && !r.AwaitsSnapshots()
 }
 
 // recover makes a failed version stable (state.Rollout.Proven) once all its allocations are healthy, and reports

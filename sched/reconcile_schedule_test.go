@@ -87,20 +87,6 @@ func TestScheduleFollowsSuccessfulDeployments(t *testing.T) {
 	}
 }
 
-func TestRunOfScheduleNeedsCurrentAgent(t *testing.T) {
-	w := newScheduledWorld(t)
-	for _, name := range []string{"n1", "n2", "n3"} {
-		w.node(name, func(n *state.Node) { n.Level = 6 })
-	}
-
-	id := state.PeriodicID("web-report", 1)
-	w.must(state.DispatchJob{Namespace: "default", JobID: "web-report", RunID: id, Time: w.now})
-	w.settle()
-	if w.snap().Job("default", id).Blocked == nil {
-		t.Error("the run was placed on an agent that does not give it the project's names")
-	}
-}
-
 func TestInvalidSchedule(t *testing.T) {
 	w := newScheduledWorld(t)
 	for want, edit := range map[string]groupEdit{

@@ -1,9 +1,6 @@
 package sched
 
-import (
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/state"
-)
+import "github.com/drover-io/drover/state"
 
 // A successful deployment shows that all groups have served. In any other, the leader records it for each group, see
 // state.GroupRollout.Served.
@@ -11,7 +8,7 @@ import (
 // recordsServed reports whether the job has a deployment in which single groups may come to serve.
 func (d *jobDiff) recordsServed() bool {
 	r := d.job.Rollout
-	return r != nil && (!r.Ended() || r.Failed()) && !r.AwaitsBefore() && d.snap.Level() >= feature.ServedVersions
+	return r != nil && (!r.Ended() || r.Failed()) && !r.AwaitsBefore()
 }
 
 // serves reports whether a group has finished its part of the deployment, with a version that is not stable already.

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
@@ -202,8 +201,6 @@ func (g *groupDiff) downStopReason(d *jobDiff, a *state.Alloc, n *state.Node) st
 	case !state.RunsToEnd(d.job.Type):
 	case isRun && (hasFailed || a.ClientStatus == state.ClientComplete):
 		return stopReason{} // it is part of the run's result
-	case isRun && d.snap.Level() < feature.RunOutcomes:
-		return stopReason{} // the loss cannot be recorded
 	case isRun && d.snap.WasRemoved(n.ID):
 		return stopReason{"its node was removed from the cluster", state.StopCause{Code: cause.NodeDown}}
 	case isRun:

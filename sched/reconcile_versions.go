@@ -243,7 +243,7 @@ func (d *jobDiff) related(by relation, from uint64, to *state.Job, group string)
 	case by == relationSameTasks:
 		alike = state.SameWork(v, to, group)
 	case by == relationResizable:
-		alike = d.snap.Level() >= 4 && state.Resizable(v, to, group) && state.SameChecks(v, to, group)
+		alike = state.Resizable(v, to, group) && state.SameChecks(v, to, group)
 	}
 	d.comparisons[k] = alike
 	return alike

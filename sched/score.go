@@ -14,7 +14,7 @@ import (
 // from -1 (worst) to 1. The same scorers apply to all nodes, so the sum gives the same order as the mean.
 var scorers = []scorer{
 	fitScorer{}, antiAffinityScorer{}, affinityScorer{}, spreadScorer{}, deviceScorer{}, penaltyScorer{},
-	stickyScorer{}, replicaScorer{}, flappingScorer{}, isolatedScorer{}, lowDiskScorer{}, loginScorer{},
+	stickyScorer{}, replicaScorer{}, flappingScorer{}, isolatedScorer{}, lowDiskScorer{},
 	linkedVolumesScorer{}, homeScorer{}, projectScorer{}, poolScorer{},
 }
 

@@ -178,8 +178,8 @@ var companionFields = map[string]string{
 	"TaskGroups.EphemeralDisk.Migrate":      "TaskGroups.EphemeralDisk.Sticky",
 }
 
-// agentFeatures has, for each level, the method with which the scheduler's agentFilter keeps a group off the agents
-// below that level.
+// agentFeatures has, for each level, the method that names a group's setting which the agents below that level
+// ignore. From level 8 on, a filter in package sched must keep the group off them.
 var agentFeatures = map[int]func(*TaskGroup) string{
 	feature.Pods:   (*TaskGroup).PodFeature,
 	feature.Docker: (*TaskGroup).DockerFeature,

@@ -14,7 +14,6 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -44,7 +43,7 @@ func (s *Server) otherAgents(snap *state.Snapshot, except string) (agents []site
 			listed[m.ID] = true
 			agents = append(agents, site.Agent{
 				Location: site.Location{Site: m.Site, PublicAddress: m.PublicAddress},
-				Name:     m.Name, PeerAddr: m.PeerAddr, Level: m.Level, Server: true, Alive: true,
+				Name:     m.Name, PeerAddr: m.PeerAddr, Server: true, Alive: true,
 			})
 		}
 	}
@@ -59,13 +58,13 @@ func (s *Server) otherAgents(snap *state.Snapshot, except string) (agents []site
 
 func agentOf(snap *state.Snapshot, n *state.Node) site.Agent {
 	return site.Agent{
-		Location: n.Location(), Name: n.Name, PeerAddr: n.PeerAddr, Level: n.Level, Server: snap.MayServe(n.ID),
+		Location: n.Location(), Name: n.Name, PeerAddr: n.PeerAddr, Server: snap.MayServe(n.ID),
 		Alive: n.Status == state.NodeStatusReady,
 	}
 }
 
 // admitLocation returns an error if the cluster cannot have an agent at its location.
-func (s *Server) admitLocation(ctx context.Context, candidate site.Agent, others []site.Agent, next string) error {
+func (s *Server) admitLocation(candidate site.Agent, others []site.Agent, next string) error {
 	if err := site.Admit(candidate, others); err != nil {
 		return api.NewError(api.CodeForbidden, next, "%s", err)
 	}
@@ -78,15 +77,6 @@ func (s *Server) admitLocation(ctx context.Context, candidate site.Agent, others
 	if s.cfg.Network.Transport == config.TransportRouted {
 		return api.NewError(api.CodeForbidden, next, `sites cannot be used with network.transport = "routed"`)
 	}
-
-	// A new cluster raises its level just after its first election.
-	ctx, cancel := context.WithTimeout(ctx, api.LeaderWait/2)
-	defer cancel()
-	s.awaitLevel(ctx, feature.Sites)
-	if level := s.store.Snapshot().Level(); level < feature.Sites {
-		return api.NewError(api.CodeUnavailable, next, "sites need feature level %d, but the cluster is at %d: "+
-			"upgrade all servers, and run `drover upgrade finalize`", feature.Sites, level)
-	}
 	return nil
 }
 
@@ -98,18 +88,18 @@ func (s *Server) checkLocation(ctx context.Context, n *state.Node) error {
 
 	snap := s.store.Snapshot()
 	old := snap.Node(n.ID)
-	unchanged := old != nil && old.Location() == n.Location() && old.Level <= n.Level
+	unchanged := old != nil && old.Location() == n.Location()
 	withoutSites := old == nil && n.Location().IsZero() && !s.usesSites()
 	if unchanged || withoutSites {
 		return nil
 	}
 
 	next := ""
-	if old != nil && n.Level >= feature.Sites {
+	if old != nil {
 		next = "to undo the change, restart the agent with " + old.Location().Flags()
 	}
 	candidate, others := agentOf(snap, n), s.otherAgents(snap, n.ID)
-	if err := s.admitLocation(ctx, candidate, others, next); err != nil {
+	if err := s.admitLocation(candidate, others, next); err != nil {
 		return err
 	}
 
@@ -166,10 +156,10 @@ func (s *Server) admitClaim(ctx context.Context, snap *state.Snapshot, req *api.
 	role := cmp.Or(req.Role, invitation.Role)
 	staysServer := role == state.RoleAny && snap.MayServe(req.NodeID)
 	candidate := site.Agent{
-		Location: req.Site.Location, Name: req.Name, Level: feature.Sites,
+		Location: req.Site.Location, Name: req.Name,
 		Server: role == state.RoleServer || staysServer,
 	}
-	if err := s.admitLocation(ctx, candidate, others, ""); err != nil {
+	if err := s.admitLocation(candidate, others, ""); err != nil {
 		return "", err
 	}
 	if err := s.checkPublicAddress(ctx, req.Site, others); err != nil {

@@ -52,7 +52,7 @@ func readNamespace(c *call, snap *state.Snapshot) (*api.NamespaceView, error) {
 	v.Warnings = slices.Concat(violations(snap, n), oldAgents, hostNetwork)
 	if n.ShortNames == nil && shortnames.Withheld(snap, n) {
 		v.Warnings = append(v.Warnings, fmt.Sprintf("%s; an operator can allow the short names with `%s`",
-			shortnames.Describe(snap, n), shortnames.AllowCommand(n)))
+			shortnames.Describe(n), shortnames.AllowCommand(n)))
 	}
 	if n.Quota != "" && snap.Quota(n.Quota) == nil {
 		v.Warnings = append(v.Warnings, fmt.Sprintf(

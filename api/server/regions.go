@@ -73,9 +73,6 @@ func pairRegion(c *call, req *api.PairRequest) (*api.WriteResponse, error) {
 	if err := checkPairRequest(req); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "send the Pairing field of that region's /v1/region", "%v", err)
 	}
-	if err := regions.CheckLevel(snap); err != nil {
-		return nil, err
-	}
 
 	if c.s.b.Regions == nil {
 		return nil, api.NewError(api.CodeConflict, "", "this server cannot connect to other regions")

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,7 +15,7 @@ const (
 
 // Warnings returns a warning if the unused images are large or many, or if one is on a node that is short of space.
 func Warnings(snap *state.Snapshot) []state.Problem {
-	if snap.Level() < feature.ImageSharing || !needAttention(snap, slices.Collect(snap.Images())) {
+	if !needAttention(snap, slices.Collect(snap.Images())) {
 		return nil // without reading all job versions
 	}
 	unused := Unused(snap)

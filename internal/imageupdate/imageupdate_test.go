@@ -182,7 +182,6 @@ func TestIdle(t *testing.T) {
 			"no pinned tag": st.All(pinned, setImage(tag)),
 			"ignored":       st.All(pinned, func(c *st.Cluster) { c.Job.TaskGroups[0].Update.NewerImages = "ignore" }),
 			"passive":       movedAnd(st.Passive),
-			"older servers": st.All(pinned, func(c *st.Cluster) { c.Level = 6 }),
 		},
 		false: {"pinned tag": pinned, "a row to delete": image(tag)},
 	})

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,7 +29,7 @@ type Watcher func(context.Context, *Schedule) error
 // Idle reports whether a Watcher has nothing to check and no row to delete. Only a change to the jobs, the imported
 // images or the cluster's settings ends that.
 func Idle(snap *state.Snapshot) bool {
-	if snap.Passive() || snap.Level() < feature.NewerImages {
+	if snap.Passive() {
 		return true
 	}
 	for range snap.ImageChecks() {

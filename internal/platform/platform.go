@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -52,9 +51,6 @@ func Unsupported(images []*Image, n *state.Node) *Image {
 // Of returns the platform of a node, such as "linux/amd64".
 func Of(n *state.Node) string { return "linux/" + n.Attributes["cpu.arch"] }
 
-// ReportsEmulators reports whether a node's agent sets EmulatedAttribute.
-func ReportsEmulators(n *state.Node) bool { return n.Level >= feature.ImagePlatforms }
-
 func (img *Image) runsOn(n *state.Node) bool {
 	native := n.Attributes["cpu.arch"]
 	switch {
@@ -62,8 +58,6 @@ func (img *Image) runsOn(n *state.Node) bool {
 		return true
 	case img.Indexed:
 		return Runs(img.Platforms, native, nil)
-	case !ReportsEmulators(n):
-		return true
 	}
 	return Runs(img.Platforms, native, strings.Split(n.Attributes[EmulatedAttribute], ","))
 }

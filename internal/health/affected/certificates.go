@@ -84,16 +84,13 @@ func SecureHostsOf(snap *state.Snapshot, routes []state.IngressRoute, visible fu
 
 // certificateFiles returns the names in the files of the nodes that are up, and whether all those nodes report them.
 func certificateFiles(snap *state.Snapshot) (names certnames.Set, complete bool) {
-	const reportingLevel = 6
-
-	names, complete = certnames.Set{}, true
+	names = certnames.Set{}
 	for n := range snap.Nodes() {
 		if n.Status != state.NodeStatusDown {
 			names.Merge(n.Attributes[certnames.Attribute])
-			complete = complete && n.Level >= reportingLevel
 		}
 	}
-	return names, !names.RemoveUnknown() && complete
+	return names, !names.RemoveUnknown()
 }
 
 func declarers(snap *state.Snapshot, r *state.IngressRoute) []*state.Job {

@@ -95,11 +95,9 @@ func TestSecureHosts(t *testing.T) {
 	file := func(c *st.Cluster) {
 		c.Node("a").Attributes = map[string]string{certnames.Attribute: certnames.Set{"a.example.com": 1e9}.Encode()}
 	}
-	older := func(c *st.Cluster) { c.Node("a").Level = 5 }
 	down := func(c *st.Cluster) { c.Node("a").Status = state.NodeStatusDown }
 	st.Check(t, st.All(base, manual), result, st.Cases[string]{
-		"valid":   {"file": file, "file while ordering": st.All(file, route(state.TLSAuto))},
-		"none":    {"no file": nil, "down": st.All(file, down), "older, auto": st.All(older, route(state.TLSAuto))},
-		"unknown": {"older node": older},
+		"valid": {"file": file, "file while ordering": st.All(file, route(state.TLSAuto))},
+		"none":  {"no file": nil, "down": st.All(file, down), "auto": route(state.TLSAuto)},
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -77,9 +76,8 @@ func TestServiceKeepsItsLastEndpoints(t *testing.T) {
 
 func TestSlowEndpointIsNotAlwaysKept(t *testing.T) {
 	for name, change := range map[string]func(*st.Cluster, *state.Alloc){
-		"older level": func(c *st.Cluster, _ *state.Alloc) { c.Level = feature.LastEndpoints - 1 },
-		"node down":   func(c *st.Cluster, _ *state.Alloc) { st.Down("a")(c) },
-		"stopping":    func(_ *st.Cluster, a *state.Alloc) { a.DesiredStatus = state.DesiredStop },
+		"node down": func(c *st.Cluster, _ *state.Alloc) { st.Down("a")(c) },
+		"stopping":  func(_ *st.Cluster, a *state.Alloc) { a.DesiredStatus = state.DesiredStop },
 	} {
 		c, allocs := checkedReplicas(t, "slow")
 		change(c, allocs[0])

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -25,10 +24,6 @@ var (
 // Assign returns the job as it is to be registered, and a warning for each new service that has no name of its own.
 // It sets state.MetaScoped. The argument is not modified.
 func Assign(snap *state.Snapshot, j *state.Job) (assigned *state.Job, warnings []string) {
-	if snap.Level() < feature.ProjectNames {
-		return j, nil
-	}
-
 	n := namer{snap: snap, job: j, written: servicesOf(j), stored: servicesOf(snap.Job(j.Namespace, j.ID))}
 	names := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(n.written)) {

@@ -46,7 +46,6 @@ func TestAssign(t *testing.T) {
 		},
 		"redis scoped= warnings=0": {
 			"earlier release": st.All(stored("redis", ""), registered("redis", "infra", "shop")),
-			"not finalized":   st.All(taken, func(c *st.Cluster) { c.Level = 6 }),
 		},
 		"shop-redis scoped=true warnings=1":  {"taken": taken},
 		"shop-redis scoped=true warnings=0":  {"free again": stored("shop-redis", "true")},

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,7 +35,7 @@ func Gateways(snap *state.Snapshot) (addrs []netip.Addr) {
 
 func canBeGateway(n *state.Node) bool {
 	_, runsContainers := n.Drivers["containerd"]
-	hasEdge := runsContainers && n.HasPods() && n.Level >= feature.Regions
+	hasEdge := runsContainers && n.HasPods()
 
 	works := n.Status == state.NodeStatusReady && n.Impairment() == "" && !n.HasCondition(state.ConditionGatewayFailing)
 	return hasEdge && works

@@ -1,11 +1,8 @@
 package regions
 
 import (
-	"fmt"
-
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/state"
 )
@@ -16,15 +13,6 @@ const (
 	MaxGateways         = 8
 	MaxCertificateBytes = 4 << 10
 )
-
-// CheckLevel returns an error if the cluster cannot be paired yet.
-func CheckLevel(snap *state.Snapshot) error {
-	if snap.Level() < feature.Regions {
-		return fmt.Errorf("pairing requires feature level %d, but the cluster is at %d; finish its upgrade: %w",
-			feature.Regions, snap.Level(), state.ErrLevel)
-	}
-	return nil
-}
 
 // Issuer returns the CA of a secure cluster.
 func Issuer(snap *state.Snapshot) regioncert.Issuer {

@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -31,7 +30,7 @@ func MayBePublic(name string) bool {
 	return listed || strings.HasPrefix(domain, "xn--")
 }
 
-// Withheld reports whether a namespace has services whose short names resolve only inside it, from level 6 on.
+// Withheld reports whether a namespace has services whose short names resolve only inside it.
 func Withheld(snap *state.Snapshot, n *state.Namespace) bool {
 	if n.MayShadowPublicNames() || !MayBePublic("service."+n.Name) {
 		return false
@@ -44,13 +43,9 @@ func Withheld(snap *state.Snapshot, n *state.Namespace) bool {
 }
 
 // Describe returns what it means that the short names of a namespace are withheld.
-func Describe(snap *state.Snapshot, n *state.Namespace) string {
-	text := fmt.Sprintf("the name SERVICE.%s could be a public one, so other namespaces and tasks in the host "+
+func Describe(n *state.Namespace) string {
+	return fmt.Sprintf("the name SERVICE.%s could be a public one, so other namespaces and tasks in the host "+
 		"network must use SERVICE.%[1]s.drover.internal", n.Name)
-	if snap.Level() < feature.ShortNames {
-		text += " once the upgrade is finalized"
-	}
-	return text
 }
 
 // AllowCommand returns the command that allows the short names of a namespace.

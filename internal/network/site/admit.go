@@ -5,15 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/drover-io/drover/internal/feature"
 )
 
 // Agent is a member of a cluster, or a machine that asks to be one.
 type Agent struct {
 	Location
 	Name, PeerAddr string
-	Level          int // highest feature level that it supports
 	Server, Alive  bool
 }
 
@@ -24,13 +21,10 @@ func (l Location) Flags() string {
 
 // Admit returns an error if the candidate and the other agents could not all reach each other.
 func Admit(candidate Agent, others []Agent) error {
-	var tooOld, notPublic []string
+	var notPublic []string
 	several := false
 	for _, a := range others {
 		several = several || a.Site != candidate.Site
-		if a.Level < feature.Sites {
-			tooOld = append(tooOld, a.Name)
-		}
 		if a.Server && !a.Public() {
 			notPublic = append(notPublic, a.Name)
 		}
@@ -39,12 +33,6 @@ func Admit(candidate Agent, others []Agent) error {
 	switch {
 	case !several:
 		return nil
-	case candidate.Level < feature.Sites:
-		return fmt.Errorf("the cluster has several sites, which the agent of %s does not support: upgrade it",
-			candidate.Name)
-	case len(tooOld) > 0:
-		return fmt.Errorf("the agents on these nodes do not support sites: %s; upgrade them, or remove them with "+
-			"`drover node remove`", list(tooOld))
 	case candidate.Server && !candidate.Public():
 		return fmt.Errorf("%s needs --public-address to be a server in a cluster with several sites; without one, "+
 			"join it with --worker", candidate.Name)

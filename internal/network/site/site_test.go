@@ -7,10 +7,10 @@ import (
 )
 
 func TestAdmit(t *testing.T) {
-	public := Agent{Location: Location{PublicAddress: "203.0.113.7"}, Name: "s1", Level: 5, Server: true}
-	private := Agent{Location: Location{Site: "aws"}, Name: "s2", Level: 5, Server: true}
-	released := Agent{Name: "w1", Level: 4}
-	home := Agent{Location: Location{Site: "house"}, Name: "h1", Level: 5}
+	public := Agent{Location: Location{PublicAddress: "203.0.113.7"}, Name: "s1", Server: true}
+	private := Agent{Location: Location{Site: "aws"}, Name: "s2", Server: true}
+	worker := Agent{Name: "w1"}
+	home := Agent{Location: Location{Site: "house"}, Name: "h1"}
 
 	for _, tc := range []struct {
 		candidate Agent
@@ -19,10 +19,8 @@ func TestAdmit(t *testing.T) {
 	}{
 		{private, nil, "<nil>"},
 		{home, []Agent{public}, "<nil>"},
-		{public, []Agent{released}, "<nil>"},
-		{released, []Agent{public}, "<nil>"},
-		{released, []Agent{public, home}, "the agent of w1 does not support"},
-		{home, []Agent{public, released}, "do not support sites: w1;"},
+		{public, []Agent{worker}, "<nil>"},
+		{worker, []Agent{public}, "<nil>"},
 		{home, []Agent{private}, "restart s2 with --public-address, or use --site aws"},
 		{private, []Agent{public}, "s2 needs --public-address"},
 	} {

@@ -33,20 +33,10 @@ func (o Options) UsesDNS(name string) bool {
 		slices.ContainsFunc(o.DNSDomains, func(domain string) bool { return strings.HasSuffix("."+name, "."+domain) }))
 }
 
-// HostWishes implements sched.CertificateWishes.
-func HostWishes(
-	snap *state.Snapshot, table *state.NetTable, resolvers bool, date int64,
-) (cmd state.WantCertificates, left int) {
-	return reconcileCertificates(snap, wantedHosts(table, resolvers), date)
-}
-
-// Wishes is like HostWishes, but includes wildcards, and omits the hosts that they cover.
+// Wishes implements sched.CertificateOptions.Wishes.
 func (o Options) Wishes(
 	snap *state.Snapshot, table *state.NetTable, date int64,
 ) (cmd state.WantCertificates, left int) {
-	if snap.Level() < 4 {
-		return HostWishes(snap, table, o.Resolvers, date)
-	}
 	wanted := wantedHosts(table, o.Resolvers)
 	wildcards := o.wantedWildcards(snap, table)
 	for w := range certificateRequests(table, o.Resolvers) {
@@ -62,12 +52,10 @@ func (o Options) Wishes(
 			(w.Service == state.ServiceConfigured || (requested && table.Owners.Of(base).Allows(w.Namespace)))
 		wildcards[host] = w
 	}
-	if nodesServeWildcards(snap) {
-		maps.DeleteFunc(wanted, func(host string, _ state.CertificateWish) bool {
-			_, parent, _ := strings.Cut(host, ".")
-			return covers(snap, wildcards["*."+parent], host, date) || covers(snap, wildcards["*."+host], host, date)
-		})
-	}
+	maps.DeleteFunc(wanted, func(host string, _ state.CertificateWish) bool {
+		_, parent, _ := strings.Cut(host, ".")
+		return covers(snap, wildcards["*."+parent], host, date) || covers(snap, wildcards["*."+host], host, date)
+	})
 	maps.Copy(wanted, wildcards)
 	keepForStoppedJobs(wanted, snap, table, o.Resolvers, date)
 	return reconcileCertificates(snap, wanted, date)
@@ -78,16 +66,6 @@ func (o Options) Wishes(
 func holdsCertificate(snap *state.Snapshot, w state.CertificateWish) bool {
 	c := snap.Certificate(w.Host)
 	return c != nil && c.Namespace == w.Namespace
-}
-
-// nodesServeWildcards reports whether all running nodes can serve a wildcard certificate for the hosts that it covers.
-func nodesServeWildcards(snap *state.Snapshot) bool {
-	for n := range snap.Nodes() {
-		if n.Level < 4 && n.Status != state.NodeStatusDown {
-			return false
-		}
-	}
-	return true
 }
 
 // covers reports whether a wildcard's certificate replaces that of a host. A host that has its own certificate keeps it

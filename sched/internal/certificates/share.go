@@ -69,9 +69,9 @@ func limitCertificates(snap *state.Snapshot, wanted map[string]state.Certificate
 
 		left++
 		listed[w.Namespace]++
-		w.Skipped, w.SkipCause = state.SkippedOverLimit, cause.OverLimit.AtLevel(snap.Level())
+		w.Skipped, w.SkipCause = state.SkippedOverLimit, cause.OverLimit
 		wanted[host] = w
-		if listed[w.Namespace] > maxListedOverLimit || snap.Level() < 4 {
+		if listed[w.Namespace] > maxListedOverLimit {
 			delete(wanted, host)
 		}
 	}

@@ -47,9 +47,7 @@ func Exhaustive(snap *state.Snapshot, now int64) (cmds []state.Command, wake int
 		c.collectJob(j)
 	}
 	for a := range snap.Allocs() {
-		at, finished := c.finishedAt(a)
-		orphan := finished && snap.Job(a.Namespace, a.JobID) == nil
-		if orphan && (snap.Level() >= 4 || c.pastRetention(at, allocAfter)) {
+		if _, finished := c.finishedAt(a); finished && snap.Job(a.Namespace, a.JobID) == nil {
 			c.collectAlloc(a)
 		}
 	}

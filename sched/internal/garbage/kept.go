@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/sched/internal/health"
@@ -79,7 +78,7 @@ func (c *collector) outcomeRun(parent *state.Job) *state.Job {
 			return nil
 		}
 	case runs.Finished > 1: // an earlier failure would become the outcome again
-	case last.DispatchIdempotencyToken != "" && (c.forced || c.snap.Level() < feature.RunOutcomes):
+	case last.DispatchIdempotencyToken != "" && c.forced:
 		return nil // releases the token
 	case !c.hasFailed(last):
 		return nil

@@ -138,7 +138,7 @@ func (c *classifier) inCrashLoop(a *state.Alloc) bool {
 	if a.TaskStates.Restarts() == 0 {
 		return c.continuesCrashLoop(a)
 	}
-	started := cmp.Or(a.RestartTime, a.ClientModifyTime) // RestartTime requires feature level 4
+	started := cmp.Or(a.RestartTime, a.ClientModifyTime) // old rows have no RestartTime
 	if c.ready(a) && !c.within(started, crashHold(longRun)) {
 		return false
 	}

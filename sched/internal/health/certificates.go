@@ -117,7 +117,7 @@ func describeAttempt(next state.Hold) string {
 func (o *overview) checkACMESettings() {
 	servers := o.out.Cluster.Servers
 	leader := slices.IndexFunc(servers, func(s state.ServerHealth) bool { return s.Leader })
-	if leader < 0 || o.snap.Level() < 4 {
+	if leader < 0 {
 		return
 	}
 	for _, s := range servers {

@@ -57,7 +57,6 @@ func TestCertificateFileWarnings(t *testing.T) {
 			"too many to list": file("*", time.Hour),
 			"plain HTTP":       route(state.Ingress{}),
 			"ordered":          route(state.Ingress{Redirect: true, TLS: state.TLSAuto}),
-			"older node":       func(c *st.Cluster) { c.Node("a").Level = 5 },
 			"stopped job":      func(c *st.Cluster) { c.Job.Stop = true },
 		},
 	})

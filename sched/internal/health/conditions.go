@@ -45,7 +45,6 @@ func logsWithoutQuorum(cluster *state.ClusterHealth) (ids []string) {
 func (o *overview) checkConditions() {
 	o.checkDuplicates()
 	o.checkLogForwarding()
-	o.checkOldForwarders()
 	o.checkImages()
 	for n := range o.snap.Nodes() {
 		if n.Status != state.NodeStatusReady {

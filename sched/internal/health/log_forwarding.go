@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -35,26 +34,4 @@ func (o *overview) checkLogForwarding() {
 		{Text: "View the destination", Command: suggest.Command("operator logs get-config", "")},
 	}
 	o.out.Problems = append(o.out.Problems, p)
-}
-
-// checkOldForwarders reports the nodes whose agents ignore the destination of task logs.
-func (o *overview) checkOldForwarders() {
-	if o.snap.LogSettings().Endpoint == "" {
-		return
-	}
-
-	var ids []string
-	nodes := map[string]state.Subject{}
-	for _, n := range o.agentsBelow(feature.LogSettings) {
-		ids, nodes[n.ID] = append(ids, n.ID), nodeSubject(n)
-	}
-	if len(ids) == 0 {
-		return
-	}
-
-	o.out.Problems = append(o.out.Problems, state.Problem{
-		Kind: state.ProblemNode, Subject: clusterSubject(), What: "older agents do not forward task logs", NodeIDs: ids,
-		Why: fmt.Sprintf("Upgrade the agent on %s. It then sends what its log files still hold.",
-			machineNames(ids, nodes)),
-	})
 }

@@ -97,7 +97,6 @@ func (in Input) Overview(
 	o.checkVoters()
 	o.checkNodes()
 	o.checkUnregistered()
-	o.checkRenamedDatacenters()
 	o.checkSites()
 	o.checkTransport()
 	o.checkJobs()

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/internal/network/regions"
 	"github.com/drover-io/drover/internal/sentence"
@@ -53,7 +52,6 @@ func (o *overview) checkRegions() {
 	if len(services) > 0 {
 		slices.SortFunc(services, state.ServiceKey.Compare)
 		o.checkFailovers(slices.Compact(services))
-		o.checkFailoverAgents()
 	}
 }
 
@@ -164,20 +162,4 @@ func describeFailovers(all []regions.Failover) string {
 		sentences = append(sentences, f.String())
 	}
 	return strings.Join(sentences, " ")
-}
-
-func (o *overview) checkFailoverAgents() {
-	var names []string
-	for _, n := range o.agentsBelow(feature.Regions) {
-		names = append(names, n.Name)
-	}
-	if len(names) == 0 {
-		return
-	}
-
-	slices.Sort(names)
-	o.warn(state.Problem{
-		Kind: state.ProblemRegion, Subject: clusterSubject(), What: "some nodes do not fail over to other regions",
-		Why: fmt.Sprintf("The agent is too old on %s. Upgrade it.", joinNames(names)),
-	})
 }

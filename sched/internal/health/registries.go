@@ -1,33 +1,16 @@
 package health
 
 import (
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
-// checkRegistryLogins reports logins that cannot be decrypted, and warns if a node receives none.
+// checkRegistryLogins reports logins that cannot be decrypted.
 func (o *overview) checkRegistryLogins() {
-	hasLogins := false
 	for l := range o.snap.RegistryLogins("*") {
-		if !o.visible(l.Namespace) {
-			continue
-		}
-		hasLogins = true
-		if o.snap.DataKey(l.DataKey) == nil {
+		if o.visible(l.Namespace) && o.snap.DataKey(l.DataKey) == nil {
 			o.add(lockedLoginProblem(l))
 		}
-	}
-	if !hasLogins {
-		return
-	}
-
-	if old := o.agentsBelow(feature.RegistryLogins); len(old) > 0 {
-		o.warn(state.Problem{
-			Kind: state.ProblemRegistry, Subject: nodeSubject(old[0]), What: "node cannot use registry logins",
-			Why: "Older agents pull without them, so they get images of those registries only if no other node " +
-				"fits. Upgrade this agent.",
-		})
 	}
 }
 

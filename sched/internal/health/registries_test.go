@@ -18,11 +18,9 @@ func TestUnusableLoginsAreReported(t *testing.T) {
 	login := func(namespace, key string) st.Change {
 		return st.Row(&state.RegistryLogin{Namespace: namespace, Host: "ghcr.io", DataKey: key})
 	}
-	older := func(c *st.Cluster) { c.Node("a").Level, c.Node("b").Level = 5, 5 }
 
 	st.Check(t, st.Row(&state.DataKey{ID: "own"}), check, st.Cases[reported]{
-		{}:            {"usable": login("default", "own"), "hidden": login("other", "lost"), "no logins": older},
+		{}:            {"usable": login("default", "own"), "hidden": login("other", "lost"), "no logins": nil},
 		{problems: 1}: {"without its key": login("default", "lost")},
-		{warnings: 1}: {"older agents": st.All(older, login("default", "own"))},
 	})
 }

@@ -19,16 +19,13 @@ import (
 // process.
 func (o *overview) checkRoutes() {
 	taken := map[string][]string{}
-	reported, web, named := map[state.Subject]bool{}, false, false
-	routes := o.routes()
-	for _, r := range routes {
+	reported, web := map[state.Subject]bool{}, false
+	for _, r := range o.routes() {
 		subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}
 		if reported[subject] || !o.visible(r.Namespace) || r.Route.SendsOn() {
 			continue
 		}
 		web = web || r.Route.Rule != ""
-		entryPoint, _ := r.Route.EntryPoint()
-		named = named || entryPoint != "" && r.Serving > 0
 		route := "TCP port " + strconv.Itoa(r.TCP)
 		reasons := r.Conflicts
 		if r.TCP != 0 {
@@ -53,11 +50,10 @@ func (o *overview) checkRoutes() {
 		}
 	}
 	if web {
-		o.checkNodeIngress(named)
+		o.checkNodeIngress()
 		o.checkTakenWebPorts()
 	}
 	o.checkPublishedPorts(o.snap.BusyPorts())
-	o.checkOldAgents(routes)
 }
 
 // deniedByOtherGroup returns why a route is not served although its own backends allow ingress traffic, or "".
@@ -81,14 +77,11 @@ func (o *overview) deniedByOtherGroup(r *state.IngressRoute) string {
 }
 
 // checkNodeIngress reports nodes that cannot serve routes, unless an allocation on the node uses the ingress ports
-// and there are no others. named is set if a route needs an agent of level 4.
-func (o *overview) checkNodeIngress(named bool) {
+// and there are no others.
+func (o *overview) checkNodeIngress() {
 	replaces := func(p state.AllocPort) bool { return p.HostPort == 80 || p.HostPort == 443 }
 	for n := range o.snap.Nodes() {
 		reason := n.Attributes[state.AttrNoIngress]
-		if named && n.Level < 4 {
-			reason = "its agent is too old for TCP routers and configured entry points; upgrade it"
-		}
 		if reason == "" || n.Status != state.NodeStatusReady {
 			continue
 		}

@@ -28,21 +28,18 @@ func TestShortNameWarnings(t *testing.T) {
 	}
 	existing := withService(state.Namespace{Name: "shop", Capabilities: restricted})
 	created := withService(state.Namespace{Name: "com", Origin: "user"})
-	oldAgent := func(c *st.Cluster) { c.Node("b").Level = 5 }
 
 	st.Check(t, nil, warnings, st.Cases[string]{
 		"shop: drover namespace apply --short-names shop": {
-			"upgraded":      existing,
-			"not finalized": st.All(existing, oldAgent, func(c *st.Cluster) { c.Level = 5 }),
+			"upgraded": existing,
 		},
 		"QA: drover namespace apply --short-names QA": {
 			"ambiguous": st.All(withService(state.Namespace{Name: "QA", Origin: "user"}),
 				st.Row(&state.Namespace{Name: "qa"})),
 		},
-		"b": {"old agent": st.All(created, oldAgent)},
 		"": {
 			"new":          created,
-			"unrestricted": st.All(withService(state.Namespace{Name: "prod"}), oldAgent),
+			"unrestricted": withService(state.Namespace{Name: "prod"}),
 			"no domain":    withService(state.Namespace{Name: "staging", Capabilities: restricted}),
 			"not visible":  withService(state.Namespace{Name: "bank", Capabilities: restricted}),
 			"declined":     withService(state.Namespace{Name: "shop", ShortNames: new(false)}),

@@ -3,11 +3,9 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 )
@@ -103,33 +101,4 @@ func (o *overview) checkUnregistered() {
 			{Text: "If " + o.snap.TrustedNode(id).Name + " is gone, remove it", Command: "drover node remove " + id},
 		},
 	})
-}
-
-// checkRenamedDatacenters warns of nodes whose jobs no longer select them, because an agent of an earlier release has
-// named the datacenter after the site.
-func (o *overview) checkRenamedDatacenters() {
-	for n := range o.snap.Nodes() {
-		if n.Level >= feature.KeptDatacenter || n.Site == "" || n.Datacenter != n.Site || o.lost[n.ID] {
-			continue
-		}
-
-		matches := func(glob string) bool {
-			ok, _ := path.Match(glob, n.Datacenter) // a malformed pattern matches no site
-			return ok
-		}
-		for a := range o.snap.AllocsByNode(n.ID) {
-			j := o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-			if !a.IsToRun() || j == nil || len(j.Datacenters) == 0 || slices.ContainsFunc(j.Datacenters, matches) {
-				continue
-			}
-
-			o.warn(state.Problem{
-				Kind: state.ProblemNode, Subject: nodeSubject(n),
-				What: "node runs jobs that do not select its datacenter " + n.Datacenter,
-				Why: "Their allocations cannot be replaced there. This version of the agent names the datacenter " +
-					"after the site. Restart it with --dc and the former name.",
-			})
-			break
-		}
-	}
 }

@@ -65,9 +65,6 @@ func (o *overview) checkEncryption(nodes []*state.Node) {
 		o.warn(p)
 	case state.EncryptionRequired:
 		p.What = "traffic is blocked on " + links + ", because encryption is required"
-		if slices.ContainsFunc(plain, func(n *state.Node) bool { return n.Level < 4 }) {
-			p.Why += " Older agents ignore the setting and send plaintext to each other: upgrade them."
-		}
 		p.Suggestions = []state.Suggested{{Text: "Allow unencrypted links",
 			Command: setNetworkCommand + " --encryption preferred"}}
 		o.add(p)

@@ -3,9 +3,7 @@ package health
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/internal/sentence"
-	"github.com/drover-io/drover/internal/upgrade/notice"
 	"github.com/drover-io/drover/state"
 )
 
@@ -44,28 +42,5 @@ func (o *overview) checkUpgrade() {
 		p.Why = "Until then, features that change the cluster's stored state are unavailable."
 		p.Suggestions = []state.Suggested{{Text: "Keep the new version", Command: "drover upgrade finalize"}, rollback}
 		o.warn(p)
-		o.checkUpgradeNotices()
-	}
-}
-
-// checkUpgradeNotices warns about the jobs that the steps of the upgrade concern. The subjects are namespaces, because
-// `drover upgrade finalize` prints such warnings, also in the previous release.
-func (o *overview) checkUpgradeNotices() {
-	if o.snap.Level() >= notice.Level {
-		return
-	}
-
-	isChecked := func(j *state.Job) bool { return len(imageupdate.Followed(o.snap, j)) > 0 }
-	for ns := range o.snap.Namespaces() {
-		if !o.visible(ns.Name) {
-			continue
-		}
-
-		for _, n := range notice.ForJobs(slices.Collect(o.snap.JobsByPrefix(ns.Name, "")), isChecked) {
-			o.warn(state.Problem{
-				Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "namespace", ID: ns.Name, Name: ns.Name},
-				What: "in the new version, " + n.Change, Why: n.Details() + " See " + notice.Page + ".",
-			})
-		}
 	}
 }

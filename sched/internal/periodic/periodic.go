@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cron"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
 )
@@ -84,9 +83,7 @@ func stopReplacedRuns(snap *state.Snapshot, j *state.Job, now int64) (stops []st
 		}
 		wait = true
 		if !run.Stop {
-			stops = append(stops, state.StopJob{
-				Namespace: run.Namespace, JobID: run.ID, Time: now, Replaced: snap.Level() >= feature.RunOutcomes,
-			})
+			stops = append(stops, state.StopJob{Namespace: run.Namespace, JobID: run.ID, Time: now, Replaced: true})
 		}
 	}
 	return stops, wait

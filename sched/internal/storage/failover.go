@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -164,7 +163,7 @@ func (p *Planner) replicaNodes(u *unit) (nodes []*state.Node) {
 	}
 	slices.SortStableFunc(nodes, func(a, b *state.Node) int {
 		x, y := first.Member(a.ID), first.Member(b.ID)
-		return cmp.Or(order.Prefer(!u.separates(a), !u.separates(b)), order.Prefer(x.Newer(y), y.Newer(x)))
+		return order.Prefer(x.Newer(y), y.Newer(x))
 	})
 	return nodes
 }

@@ -117,7 +117,6 @@ func (i inspector) inspect() {
 	i.inspectLastFailover()
 	i.inspectDamage()
 	i.inspectHalt()
-	i.inspectInstant()
 }
 
 // finding returns a problem of the volume that suggests its status command.
@@ -405,4 +404,15 @@ func (i inspector) inspectLastFailover() {
 			"volume back. Otherwise, restore all of them from one backup.", i.nodeName(f.From), f.Snapshot),
 			i.suggest("List the snapshots", "snapshot list"))
 	}
+}
+
+// leftBehind returns a volume of the unit that an operator's failover to a node would not include, or nil.
+func (i inspector) leftBehind(nodeID string) *state.Volume {
+	included := append(i.snap.FailsOverWith(i.v, nodeID), i.v)
+	for _, v := range i.snap.PoolUnit(i.v) {
+		if !slices.Contains(included, v) {
+			return v
+		}
+	}
+	return nil
 }

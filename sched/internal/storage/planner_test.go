@@ -196,7 +196,6 @@ func TestMissingReplicaIsAdded(t *testing.T) {
 			"node ineligible":    func(c *st.Cluster) { c.Node("c").Eligibility = state.NodeIneligible },
 			"pool too small":     func(c *st.Cluster) { c.Node("c").Resources.PoolMB = 99 },
 			"failing node":       func(c *st.Cluster) { c.Node("c").Conditions = diskFailing },
-			"agent too old":      func(c *st.Cluster) { c.Node("c").Level = 3 },
 			"newer data":         st.All(retained, func(c *st.Cluster) { c.Member("c").Status.Conflict = true }),
 			"failed disk":        st.All(retained, func(c *st.Cluster) { c.Member("c").Status.DiskFailed = true }),
 			"not the job's pool": otherPool,
