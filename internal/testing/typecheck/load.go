@@ -14,8 +14,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 )
 
 // sourcePackage is a package as `go list` describes it.
@@ -23,19 +21,9 @@ type sourcePackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
 	ImportMap       map[string]string // for vendored packages
-	Module          struct {
-		Path string
-		Main bool
-	}
+	Module          struct{ Main bool }
 
 	types *types.Package
-}
-
-var privatePath = regexp.MustCompile(`(^/cmd|^/e2e|/internal)(/|$)`)
-
-// private reports whether a package is in the main module, but not part of its API.
-func (p *sourcePackage) private() bool {
-	return p.Module.Main && privatePath.MatchString(strings.TrimPrefix(p.ImportPath, p.Module.Path))
 }
 
 type importerFunc func(path string) (*types.Package, error)
@@ -104,12 +92,6 @@ func (p *sourcePackage) check(fset *token.FileSet, checked map[string]*types.Pac
 			return checked[cmp.Or(p.ImportMap[path], path)], nil
 		}),
 	}
-
-	// Other modules cannot import a private package, so moving it does not change the signatures that use its types.
-	path := p.ImportPath
-	if p.private() && !bodies {
-		path = "internal/" + filepath.Base(p.Dir)
-	}
-	p.types, _ = cfg.Check(path, fset, files, nil) // returns the first of the problems
+	p.types, _ = cfg.Check(p.ImportPath, fset, files, nil) // returns the first of the problems
 	return errors.Join(problems...)
 }

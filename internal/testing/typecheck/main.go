@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-
-	"golang.org/x/exp/apidiff"
 )
 
 func main() {
@@ -26,27 +24,14 @@ func main() {
 }
 
 func compareAPI(oldDir, newDir string) error {
-	before, oldErr := loadAPI(oldDir)
-	after, newErr := loadAPI(newDir)
+	before, oldErr := loadStableAPI(oldDir)
+	after, newErr := loadStableAPI(newDir)
 	if err := errors.Join(oldErr, newErr); err != nil {
 		return err
 	}
 
-	return apidiff.ModuleChanges(before, after).TextIncompatible(os.Stdout, false)
-}
-
-func loadAPI(dir string) (*apidiff.Module, error) {
-	packages, err := load(dir, "./...", false)
-	if err != nil {
-		return nil, err
+	for _, change := range incompatible(before, after) {
+		fmt.Println(change)
 	}
-
-	api := new(apidiff.Module)
-	for _, p := range packages {
-		if p.Module.Main && !p.private() {
-			api.Path = p.Module.Path
-			api.Packages = append(api.Packages, p.types)
-		}
-	}
-	return api, nil
+	return nil
 }
