@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/agent/alerts"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,13 +54,6 @@ type alertsCluster struct{ a *Agent }
 
 func (c alertsCluster) Snapshot() *state.Snapshot { return c.a.server.Store().Snapshot() }
 
-func (c alertsCluster) HasOldLeader() bool {
-	leader, _, _ := c.a.Leader()
-	return slices.ContainsFunc(c.a.members.AliveServers(), func(m gossip.Member) bool {
-		return m.ID == leader && m.Tags.Level < state.AlertsLevel
-	})
-}
-
 func (c alertsCluster) Observe(code state.ConditionCode, err error) {
 	c.a.conditions.Observe(code, "", err)
 }
@@ -84,7 +76,7 @@ func (c alertsCluster) Webhooks(ctx context.Context) map[string]*api.AgentWebhoo
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		webhook, err := c.a.peers.Server(p.Address).AgentWebhook(ctx)
 		cancel()
-		if err != nil { // it runs an older version, or is reported as unreachable
+		if err != nil { // it is reported as unreachable
 			webhook = nil
 		}
 		webhooks[p.ID] = webhook

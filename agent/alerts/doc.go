@@ -4,7 +4,4 @@
 // The leader keeps the alerts in memory and copies them to the state before and after it sends their messages. A new
 // leader continues from that copy, so a message arrives at least once. A failed commit does not hold up a message, and
 // a former leader remains responsible for the alerts that it could not store.
-//
-// Below state.AlertsLevel nothing is stored. Every server then tracks the problems, and a follower assumes that the
-// leader has sent what has been due for some time.
 package alerts

@@ -29,21 +29,12 @@ const (
 // observation is what one server sees at one time.
 type observation struct {
 	now     time.Time
-	role    role
 	mayFire bool
 	cluster string // display name
 
 	candidates []*state.Alert  // causes and events, one for each key
 	present    map[string]bool // all keys; false for one that only consequences have
 	incomplete bool            // there are problems that it does not know
-}
-
-// grace returns how much later than the leader this server acts.
-func (o *observation) grace() time.Duration {
-	if o.role == leader {
-		return 0
-	}
-	return followerGrace
 }
 
 // addProblems adds a candidate for each cause in an overview, with its consequences.
@@ -81,20 +72,6 @@ func (o *observation) addProblems(overview *state.Overview) {
 				state.AlertConsequence{Namespace: p.Subject.Namespace, Summary: summary(&p)})
 		}
 	}
-}
-
-// asSentByOldLeader returns an overview with the problems for which a leader of level 4 sends alerts. It knows neither
-// causes nor conditions, so its successor has to resolve the consequences and to fire the conditions.
-func asSentByOldLeader(o *state.Overview) *state.Overview {
-	old := *o
-	old.Problems, old.Omitted = nil, nil
-	for _, p := range o.Problems {
-		if condition.AlertName(&p) == p.Kind {
-			p.Cause = ""
-			old.Problems = append(old.Problems, p)
-		}
-	}
-	return &old
 }
 
 func (o *observation) add(key string, p *state.Problem) *state.Alert {

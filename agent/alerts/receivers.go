@@ -29,7 +29,7 @@ type receiver struct {
 // receiver returns the stored URL with the given name. The webhook defaults to the one in this server's configuration,
 // and then to that of another server.
 func (n *Notifier) receiver(name string) (receiver, error) {
-	if snap := n.storage(); snap != nil && snap.AlertReceiver(name) != nil {
+	if snap := n.cfg.Cluster.Snapshot(); snap.AlertReceiver(name) != nil {
 		return decrypt(snap, snap.AlertReceiver(name))
 	}
 	if name != state.AlertWebhook {

@@ -12,20 +12,8 @@ import (
 const (
 	// debounce is how long a problem must be present before it fires, and absent before it is resolved.
 	debounce = 30 * time.Second
-	// followerGrace is how much longer a follower waits before it assumes that the leader has sent a message. A
-	// duplicate is better than a lost message.
-	followerGrace = 15 * time.Second
 	// retention is how long the messages of an alert that has ended wait for the webhook.
 	retention = 72 * time.Hour
-)
-
-// role is what a server does with alerts.
-type role int
-
-const (
-	leader           role = iota
-	follower              // leaves new alerts to the leader, which stores them
-	assumingFollower      // nothing is stored, so it infers what the leader has sent
 )
 
 // tracker decides when alerts fire and end. It uses no clock or I/O.
@@ -43,7 +31,6 @@ type sighting struct{ first, last time.Time }
 type tracked struct {
 	state.Alert
 	stored    bool      // it has been in the state
-	assumed   bool      // another server is responsible for it
 	goneSince time.Time // zero while its problem is present
 	endedAt   time.Time // when this server first saw it as an event or as resolved
 	refusals  int       // error responses to its next message
@@ -53,7 +40,6 @@ type tracked struct {
 func (t *tracker) update(o *observation) {
 	open := map[string]bool{}
 	for _, a := range slices.Clone(t.alerts) {
-		a.assumed = o.role == assumingFollower && a.Sent && a.ResolvedAt == 0
 		if !a.Event && a.ResolvedAt == 0 {
 			t.resolveIfGone(a, o)
 		}
@@ -91,7 +77,7 @@ func (t *tracker) resolveIfGone(a *tracked, o *observation) {
 		a.goneSince = time.Time{}
 	case a.goneSince.IsZero():
 		a.goneSince = o.now
-	case o.now.Sub(a.goneSince) >= debounce+o.grace():
+	case o.now.Sub(a.goneSince) >= debounce:
 		a.ResolvedAt, a.EndsAt = t.stamp(o.now), max(a.StartsAt, a.goneSince.UnixNano())
 	}
 }
@@ -100,7 +86,7 @@ func (t *tracker) resolveIfGone(a *tracked, o *observation) {
 func (a *tracked) expired(o *observation) bool {
 	age := o.now.Sub(a.endedAt)
 	if !a.Event {
-		return a.ResolvedAt != 0 && (a.assumed || age > retention)
+		return a.ResolvedAt != 0 && age > retention
 	}
 
 	// An event outlasts its window, so that a leader whose clock is behind does not send it again.
@@ -111,11 +97,8 @@ func (t *tracker) fireIfDue(a state.Alert, o *observation) {
 	first := cmp.Or(t.waiting[a.Key].first, o.now)
 	t.waiting[a.Key] = sighting{first, o.now}
 
-	delay := o.grace()
-	if !a.Event {
-		delay += debounce
-	}
-	if !o.mayFire || o.now.Sub(first) < delay {
+	isDue := a.Event || o.now.Sub(first) >= debounce
+	if !o.mayFire || !isDue {
 		return
 	}
 	if t.postponed || !t.makeRoom() {
@@ -123,10 +106,9 @@ func (t *tracker) fireIfDue(a state.Alert, o *observation) {
 		return
 	}
 
-	assumed := o.role == assumingFollower
-	a.FiredAt, a.Sent = t.stamp(o.now), assumed
+	a.FiredAt = t.stamp(o.now)
 	a.StartsAt = cmp.Or(a.StartsAt, first.UnixNano())
-	t.alerts = append(t.alerts, &tracked{Alert: a, assumed: assumed})
+	t.alerts = append(t.alerts, &tracked{Alert: a})
 }
 
 // makeRoom reports whether another alert fits. If necessary, it drops the oldest one that began and ended without the
@@ -151,12 +133,6 @@ func (t *tracker) stamp(now time.Time) int64 {
 
 func (t *tracker) remove(a *tracked) {
 	t.alerts = slices.DeleteFunc(t.alerts, func(other *tracked) bool { return other == a })
-}
-
-// release forgets the alerts for which the leader is responsible.
-func (t *tracker) release(snap *state.Snapshot) {
-	t.dropStored(snap)
-	t.alerts = slices.DeleteFunc(t.alerts, func(a *tracked) bool { return a.assumed })
 }
 
 // load takes over the stored alerts.

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -98,7 +97,7 @@ func TestUnstoredAlertSurvivesAChangeOfRole(t *testing.T) {
 	l.expect(t, "firing disk")
 
 	empty := state.NewStore().Snapshot()
-	l.release(empty)
+	l.dropStored(empty)
 	l.load(empty)
 	if cmd := l.changes(empty); len(cmd.Put) != 1 || !cmd.Put[0].Sent {
 		t.Errorf("it would store %+v", cmd)
@@ -121,41 +120,6 @@ func TestAlertKeysOfOlderServersAreKept(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-}
-
-type clusterWithOldLeader struct{ Cluster }
-
-func (clusterWithOldLeader) HasOldLeader() bool { return true }
-
-func (clusterWithOldLeader) Snapshot() *state.Snapshot { return state.NewStore().Snapshot() }
-
-func TestSuccessorOfAnOldLeader(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
-		route := problem("route", "")
-		route.Condition = state.ConditionRouteFailing
-		o := &state.Overview{
-			Cluster:  state.ClusterHealth{Leader: "old"},
-			Problems: []state.Problem{problem("node", ""), problem("web", "node"), route},
-		}
-		n := New(Config{
-			Overview: func() *state.Overview { return o }, Label: func() string { return "" },
-			Cluster: clusterWithOldLeader{},
-		})
-
-		minuteAs := func(r role, want ...string) {
-			t.Helper()
-			for range time.Minute / checkInterval {
-				time.Sleep(checkInterval)
-				n.observe(r, true)
-			}
-			(&timeline{tracker: n.tracker}).expect(t, want...)
-		}
-
-		minuteAs(assumingFollower)
-		minuteAs(leader, "firing route")
-		o.Problems = nil
-		minuteAs(leader, "resolved node", "resolved web", "resolved route")
-	})
 }
 
 func TestFailingRunsShareAnAlert(t *testing.T) {

@@ -29,7 +29,7 @@ const (
 	alertsPerCommit = 16
 )
 
-// Config configures Run.
+// Config configures a Notifier.
 type Config struct {
 	URL      func() string // webhook URL in this server's configuration; "" if there is none
 	Leads    func() bool   // reports whether this server is the leader
@@ -40,8 +40,8 @@ type Config struct {
 
 	Transport http.RoundTripper // nil means http.DefaultTransport
 
-	Name    string  // of this server
-	Cluster Cluster // nil means that nothing is stored, and that there are no events or heartbeats
+	Name    string // of this server
+	Cluster Cluster
 }
 
 // Cluster connects a Notifier to its server.
@@ -52,14 +52,9 @@ type Cluster interface {
 	Commit(ctx context.Context, cmd state.UpdateAlerts) error
 	// Webhooks returns the webhook setting of each other server by its ID, or nil for one that does not respond.
 	Webhooks(ctx context.Context) map[string]*api.AgentWebhook
-	// HasOldLeader reports whether the leader's agent supports only levels below state.AlertsLevel.
-	HasOldLeader() bool
 	// Observe records the result of work that raises a condition if it keeps failing.
 	Observe(code state.ConditionCode, err error)
 }
-
-// Run sends notifications to the webhook until ctx is canceled.
-func Run(ctx context.Context, c Config) error { return New(c).Run(ctx) }
 
 // Notifier sends alerts and heartbeats from one server.
 type Notifier struct {
@@ -84,10 +79,8 @@ func New(c Config) *Notifier {
 func (n *Notifier) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer panics.Wait(&wg)
-	if n.cfg.Cluster != nil {
-		wg.Go(func() { n.sendHeartbeats(ctx) })
-		wg.Go(func() { n.pollWebhooks(ctx) })
-	}
+	wg.Go(func() { n.sendHeartbeats(ctx) })
+	wg.Go(func() { n.pollWebhooks(ctx) })
 
 	for pause.Aligned(ctx, checkInterval) == nil {
 		n.check(ctx)
@@ -100,27 +93,14 @@ func (n *Notifier) List() (all []state.Alert) {
 	if listed := n.listed.Load(); listed != nil {
 		return slices.Clone(*listed)
 	}
-	if snap := n.storage(); snap != nil {
-		for a := range snap.Alerts() {
-			all = append(all, *a)
-		}
+	for a := range n.cfg.Cluster.Snapshot().Alerts() {
+		all = append(all, *a)
 	}
 	return all
 }
 
-// storage returns the state if it can hold alerts, and otherwise nil.
-func (n *Notifier) storage() *state.Snapshot {
-	if n.cfg.Cluster == nil {
-		return nil
-	}
-	if snap := n.cfg.Cluster.Snapshot(); snap.Level() >= state.AlertsLevel {
-		return snap
-	}
-	return nil
-}
-
 // passive reports whether the receivers and the stored alerts are still those of a restored cluster's original.
-func (n *Notifier) passive() bool { return n.cfg.Cluster != nil && n.cfg.Cluster.Snapshot().Passive() }
+func (n *Notifier) passive() bool { return n.cfg.Cluster.Snapshot().Passive() }
 
 // check compares the current problems with the alerts, and sends the messages that are due.
 func (n *Notifier) check(ctx context.Context) {
@@ -128,12 +108,12 @@ func (n *Notifier) check(ctx context.Context) {
 		return
 	}
 
-	r := n.takeRole()
+	leads := n.takeRole()
 	webhook, err := n.receiver(state.AlertWebhook)
 	if webhook.url != "" || len(n.alerts) > 0 {
-		n.observe(r, webhook.url != "")
+		n.observe(leads, webhook.url != "")
 	}
-	n.save(ctx, r)
+	n.save(ctx, leads)
 
 	if webhook.url != n.lastURL {
 		n.lastURL, n.retryAt = webhook.url, time.Time{}
@@ -145,58 +125,46 @@ func (n *Notifier) check(ctx context.Context) {
 
 	if webhook.url != "" {
 		err = n.deliver(ctx, webhook.url)
-		n.save(ctx, r)
+		n.save(ctx, leads)
 	}
 	if ctx.Err() == nil {
 		n.noteDelivery(err)
 	}
 }
 
-// takeRole returns this server's role, and loads or releases the stored alerts accordingly.
-func (n *Notifier) takeRole() role {
-	leads, snap := n.cfg.Leads(), n.storage()
+// takeRole reports whether this server is the leader. The leader takes over the stored alerts, and a follower keeps
+// only those that it could not store while it led.
+func (n *Notifier) takeRole() (leads bool) {
+	leads, snap := n.cfg.Leads(), n.cfg.Cluster.Snapshot()
 	switch {
-	case snap == nil && leads:
-		return leader
-	case snap == nil:
-		return assumingFollower
 	case !leads:
 		n.leadIndex = 0
-		n.release(snap)
-		return follower
+		n.dropStored(snap)
 	case n.leadIndex != snap.LeadIndex():
 		n.leadIndex = snap.LeadIndex()
 		n.load(snap)
 	}
-	return leader
+	return leads
 }
 
 // observe passes the current problems and events to the tracker.
-func (n *Notifier) observe(r role, hasWebhook bool) {
+func (n *Notifier) observe(leads, hasWebhook bool) {
 	o := n.cfg.Overview()
-	oldLeader := r == assumingFollower && n.cfg.Cluster != nil && n.cfg.Cluster.HasOldLeader()
-	if oldLeader {
-		o = asSentByOldLeader(o)
+	if !leads && o.Cluster.Leader == "" {
+		return // its state is outdated, and no leader is sending anything
 	}
 
-	seen := observation{now: time.Now(), role: r, mayFire: hasWebhook && r != follower}
-	seen.cluster = cmp.Or(n.cfg.Label(), o.Cluster.Name)
+	seen := observation{now: time.Now(), mayFire: leads && hasWebhook, cluster: cmp.Or(n.cfg.Label(), o.Cluster.Name)}
 	seen.addProblems(o)
-
-	if n.cfg.Cluster != nil {
-		if r != leader && o.Cluster.Leader == "" {
-			return // its state is outdated, and no leader is sending anything
-		}
-		if seen.mayFire && !oldLeader {
-			seen.addEvents(n.cfg.Cluster.Snapshot(), o.Now)
-		}
+	if seen.mayFire {
+		seen.addEvents(n.cfg.Cluster.Snapshot(), o.Now)
 	}
 	n.update(&seen)
 }
 
 // save publishes the alerts for List, and commits their changes if this server is the leader.
-func (n *Notifier) save(ctx context.Context, r role) {
-	if r == follower {
+func (n *Notifier) save(ctx context.Context, leads bool) {
+	if !leads {
 		n.listed.Store(nil)
 		return
 	}
@@ -208,7 +176,7 @@ func (n *Notifier) save(ctx context.Context, r role) {
 
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	for snap := n.storage(); r == leader && snap != nil && snap.LeadIndex() == n.leadIndex; snap = n.storage() {
+	for snap := n.cfg.Cluster.Snapshot(); snap.LeadIndex() == n.leadIndex; snap = n.cfg.Cluster.Snapshot() {
 		cmd := n.changes(snap)
 		if len(cmd.Put)+len(cmd.Delete) == 0 {
 			return
@@ -234,7 +202,5 @@ func (n *Notifier) noteDelivery(err error) {
 	if err == nil && n.postponed && len(n.alerts) >= state.MaxAlerts {
 		err = fmt.Errorf("the maximum of %d alerts is open, so further problems have to wait", state.MaxAlerts)
 	}
-	if n.cfg.Cluster != nil {
-		n.cfg.Cluster.Observe(state.ConditionAlertsFailing, err)
-	}
+	n.cfg.Cluster.Observe(state.ConditionAlertsFailing, err)
 }

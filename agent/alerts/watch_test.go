@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -14,7 +15,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,6 +29,7 @@ type fakeCluster struct {
 	down     bool
 	problems []state.Problem
 	more     int
+	store    *state.Store
 	wg       sync.WaitGroup
 }
 
@@ -41,6 +45,34 @@ func (h *fakeCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	h.got = append(h.got, m)
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("ok"))}, nil
+}
+
+func (h *fakeCluster) Snapshot() *state.Snapshot { return h.store.Snapshot() }
+
+func (h *fakeCluster) Commit(_ context.Context, cmd state.UpdateAlerts) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.apply(cmd)
+}
+
+func (*fakeCluster) Webhooks(context.Context) map[string]*api.AgentWebhook { return nil }
+
+func (*fakeCluster) Observe(state.ConditionCode, error) {}
+
+// apply applies a command in the term of the current leader. The caller must hold h.mu.
+func (h *fakeCluster) apply(cmd state.Command) error {
+	err, _ := h.store.ApplyCommand(h.Snapshot().Index()+1, uint64(h.leader), cmd).(error)
+	return err
+}
+
+// elect makes a server the leader. Its ID is also the number of its term.
+func (h *fakeCluster) elect(t *testing.T, id int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.leader = id
+	if err := h.apply(state.Lead{NodeID: strconv.Itoa(id)}); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // update runs change under the lock.
@@ -74,9 +106,9 @@ func (h *fakeCluster) startServer(ctx context.Context, id int) {
 			return &state.Overview{Cluster: state.ClusterHealth{Name: "eu"}, Problems: h.problems, More: h.more}
 		},
 		Label: func() string { return "production" }, Home: "http://10.0.0.1:4646/ui/", Log: hclog.NewNullLogger(),
-		Transport: h,
+		Transport: h, Cluster: h,
 	}
-	h.wg.Go(func() { _ = Run(ctx, c) }) // returns when ctx is canceled
+	h.wg.Go(func() { _ = New(c).Run(ctx) }) // returns when ctx is canceled
 }
 
 func crash() []state.Problem {
@@ -88,7 +120,8 @@ func crash() []state.Problem {
 func TestFiresAndResolvesOnce(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
-		h := &fakeCluster{leader: 1}
+		h := &fakeCluster{store: st.New(t).Store()}
+		h.elect(t, 1)
 		defer h.wg.Wait()
 		defer stop()
 		h.startServer(ctx, 1)
@@ -111,7 +144,7 @@ func TestFiresAndResolvesOnce(t *testing.T) {
 		h.update(func() { h.down = false })
 		time.Sleep(maxBackoff)
 		check("the webhook is back", "firing")
-		h.update(func() { h.leader = 2 })
+		h.elect(t, 2)
 		time.Sleep(time.Hour)
 		check("after a leader change", "firing")
 		h.update(func() { h.problems, h.more = nil, 1 })
