@@ -55,7 +55,7 @@ func (noPodNetwork) text(*groupSpec) string {
 	return "node has no pod network"
 }
 func (r noPodNetwork) textOn(spec *groupSpec, n *candidateNode) string {
-	return withFilterName(r, spec) + ": " + cmp.Or(n.node.Attributes[state.AttrNoPods], "the agent is too old")
+	return withFilterName(r, spec) + ": " + cmp.Or(n.node.Attributes[state.AttrNoPods], "the node did not report a reason")
 }
 func (noPodNetwork) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	return fmt.Sprintf("fix the pod network on the nodes (see `drover node status`), or set network { mode = "+

@@ -16,9 +16,8 @@ const peerQueryTimeout = time.Second
 // ID (a copied data directory) are rejected. A node whose address changed must not have to wait until it is declared
 // down, because the eviction guard may delay that indefinitely if all nodes have moved.
 func (s *Server) addressChanged(ctx context.Context, t *term, n *state.Node) bool {
-	snap := s.store.Snapshot()
-	old := snap.Node(n.ID)
-	if old == nil || old.Status == state.NodeStatusDown || old.PeerAddr == n.PeerAddr || snap.Level() < 2 {
+	old := s.store.Snapshot().Node(n.ID)
+	if old == nil || old.Status == state.NodeStatusDown || old.PeerAddr == n.PeerAddr {
 		return false
 	}
 	target := []api.ProbeTarget{{NodeID: n.ID, PeerAddr: old.PeerAddr}}

@@ -99,7 +99,7 @@ func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 	var all errgroup.Group
 	for _, host := range due {
 		var provider *acme.DNS
-		if options.UsesDNS(host) && t.s.store.Snapshot().Level() >= 4 {
+		if options.UsesDNS(host) {
 			provider = t.s.dnsProvider(cfg)
 		}
 		all.Go(func() error { return t.order(ctx, session, host, provider) })
@@ -109,12 +109,9 @@ func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 
 // startOrders records orders for as many of the hosts as the limit allows, and returns those hosts.
 func (t *term) startOrders(ctx context.Context, hosts []string, directory string, limit int) ([]string, error) {
-	snap := t.s.store.Snapshot()
-	if snap.Level() < 4 {
-		return hosts, nil
+	start := state.StartOrders{
+		Term: t.number, Budget: t.s.store.Snapshot().OrderBudget(), Date: t.date().UnixNano(), Time: t.clock.Now(),
 	}
-	start := state.StartOrders{Term: t.number, Budget: snap.OrderBudget(), Date: t.date().UnixNano(),
-		Time: t.clock.Now()}
 	for _, host := range hosts {
 		if budget, ok := start.Budget.Take(directory, limit, start.Date); ok {
 			start.Budget, start.Hosts = budget, append(start.Hosts, host)
@@ -158,10 +155,10 @@ func (t *term) order(ctx context.Context, session *acme.Session, host string, pr
 		return ctx.Err()
 	case err != nil:
 		result.Problem = err.Error()
-		if failure, ok := errors.AsType[*acme.Error](err); ok && t.s.store.Snapshot().Level() >= 4 {
+		if failure, ok := errors.AsType[*acme.Error](err); ok {
 			result.Unvalidated, result.Account = !failure.Validated, failure.Account
 			if failure.HTTP01 {
-				result.Cause = cause.HTTPChallenge.AtLevel(t.s.store.Snapshot().Level())
+				result.Cause = cause.HTTPChallenge
 			}
 			if failure.RetryAfter > 0 {
 				result.RetryAfter = t.date().Add(failure.RetryAfter).UnixNano()

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
 )
@@ -75,9 +74,6 @@ func (s *Server) Date() time.Time {
 func (t *term) syncDates(ctx context.Context) error {
 	snap, now := t.s.store.Snapshot(), t.clock.Now()
 	off := time.Duration(t.s.cfg.Clock().UnixNano() - snap.Date(now))
-	if snap.Level() < 3 {
-		return nil
-	}
 	if off.Abs() > maxClockError || t.s.clockInMinority() {
 		if err := t.yieldToBetterClock(ctx, off); err != nil {
 			return err
@@ -97,8 +93,7 @@ func (t *term) syncDates(ctx context.Context) error {
 	t.launchesHeld.Store(true)
 	defer t.updateLaunchHold()
 	_, _, err := t.s.commit(ctx, state.SetDates{
-		Term: t.number, Ahead: time.Duration(snap.Date(now)-now) + off, Time: t.clock.Now(),
-		Stepped: stepped && snap.Level() >= feature.DateChanges,
+		Term: t.number, Ahead: time.Duration(snap.Date(now)-now) + off, Time: t.clock.Now(), Stepped: stepped,
 	})
 	if errors.Is(err, state.ErrInvalid) {
 		t.warnOnce("the clock", "this server's clock is too far off; displayed dates were not adjusted", "reason", err)
@@ -118,10 +113,9 @@ func (t *term) updateLaunchHold() {
 	snap, now := t.s.store.Snapshot(), t.clock.Now()
 	jump := dateGain(snap, now, stepDelay)
 	corrected := dateGain(snap, now, time.Hour).Abs() < jump.Abs()/2
-	losesSlots := jump > 0 && snap.Level() < feature.DateChanges // without a history, held slots count as run
 	steady := t.s.wallClock.steadyFor(t.s.cfg.Clock) >= stepDelay
 
-	hold := jump.Abs() > maxClockError && !steady && !corrected && !losesSlots
+	hold := jump.Abs() > maxClockError && !steady && !corrected
 	if t.launchesHeld.Swap(hold) && !hold {
 		t.notifyDateMoved()
 	}

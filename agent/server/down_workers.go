@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/consensus"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -60,7 +59,7 @@ func isExpiredWorker(
 	}
 
 	beingSecured := !snap.Secured() && snap.Keyring() != nil
-	if beingSecured || snap.Passive() || snap.Level() < feature.NodeRemoval {
+	if beingSecured || snap.Passive() {
 		return false
 	}
 

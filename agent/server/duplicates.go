@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 )
@@ -18,7 +17,7 @@ const duplicateLifetime = time.Minute
 // old's last start.
 func superseded(old *state.Node, req *api.RegisterRequest) bool {
 	n := req.Node
-	if old == nil || n.Level < feature.DuplicateNodes || n.BootID == old.BootID {
+	if old == nil || n.BootID == old.BootID {
 		return false
 	}
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -194,19 +193,10 @@ func (s *Server) Keys() *api.KeysView {
 	return view
 }
 
-// NewKeys generates the first keyring of an open cluster. All servers must be reachable and all agents recent enough,
-// because a node that gets no keys is locked out.
+// NewKeys generates the first keyring of an open cluster. All servers must be reachable, because a node that gets no
+// keys is locked out.
 func (s *Server) NewKeys() (*state.Keyring, error) {
-	// A new cluster raises its level just after its first election.
-	ctx, cancel := context.WithTimeout(context.Background(), api.LeaderWait/2)
-	defer cancel()
-	s.awaitLevel(ctx, feature.Trust)
-
 	snap := s.store.Snapshot()
-	if snap.Level() < feature.Trust {
-		return nil, api.NewError(api.CodeConflict, "upgrade all servers first",
-			"the servers are running an older version")
-	}
 	for _, p := range s.raft.Peers() {
 		// Ping directly: gossip lags by seconds, and may not know the peer after a restart.
 		if p.ID != s.cfg.NodeID && !s.respondsAt(context.Background(), p.ID, p.Addr) {
@@ -216,12 +206,7 @@ func (s *Server) NewKeys() (*state.Keyring, error) {
 				s.keysNode(snap, p.ID).Name)
 		}
 	}
-	for n := range snap.Nodes() {
-		if n.Status == state.NodeStatusReady && n.Level < feature.Trust {
-			return nil, api.NewError(api.CodeConflict, "upgrade that agent first",
-				"the agent on node %s is running an older version that does not support secure clusters", n.Name)
-		}
-	}
+
 	authority, err := trust.NewAuthority()
 	if err != nil {
 		return nil, err

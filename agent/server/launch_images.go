@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
@@ -63,9 +62,7 @@ func (b *buildChecks) hold(
 					wake = now + int64(buildCheckPoll)
 					continue
 				}
-				if snap.Level() >= feature.ImagePlatforms {
-					l.Reason = warning
-				}
+				l.Reason = warning
 			}
 			batch.Launches = append(batch.Launches, l)
 		}

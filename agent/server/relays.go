@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -24,7 +23,7 @@ func (t *term) manageRelays(ctx context.Context) error {
 	for pause.Aligned(ctx, relayInterval) == nil {
 		snap := t.s.store.Snapshot()
 		unused := !t.s.usesSites() && len(snap.Relays()) == 0
-		if unused || snap.Level() < feature.Sites || snap.Index() == verified {
+		if unused || snap.Index() == verified {
 			continue
 		}
 

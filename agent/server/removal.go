@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -51,12 +50,9 @@ func (s *Server) MayBeRemoved() bool {
 }
 
 // completeRemovals deletes the rows of removed nodes that are still listed, because a restored snapshot brought them
-// back or because they were removed below feature level 4.
+// back or because an earlier release removed them.
 func (t *term) completeRemovals(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
-	if snap.Level() < feature.WantedServers {
-		return nil
-	}
 	for n := range snap.PresentNodes() {
 		if !snap.WasRemoved(n.ID) {
 			continue

@@ -84,14 +84,10 @@ func (t *term) commitReports(ctx context.Context, batch []reportCall) {
 	for i, c := range batch {
 		nodes[i] = c.report
 	}
-	cmd := state.Report{Nodes: nodes, Time: t.clock.Now()}
-	packed := cmd
-	if t.s.store.Snapshot().Level() >= 2 {
-		packed = state.PackReports(nodes, cmd.Time)
-	}
-	_, index, err := t.s.commit(ctx, packed)
+	now := t.clock.Now()
+	_, index, err := t.s.commit(ctx, state.PackReports(nodes, now))
 	if errors.Is(err, state.ErrLimit) { // widely spread timestamps can make the packed form larger
-		_, index, err = t.s.commit(ctx, cmd)
+		_, index, err = t.s.commit(ctx, state.Report{Nodes: nodes, Time: now})
 	}
 	for _, c := range batch {
 		c.done <- reportResult{index: index, err: err} // buffered: the caller may have gone

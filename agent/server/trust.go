@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -18,10 +17,10 @@ import (
 // maxSeedServers is how many server addresses a new member receives. It learns the rest through gossip.
 const maxSeedServers = 5
 
-// initTrust stores the keys that the bootstrapping server generated, once the feature level allows it.
+// initTrust stores the keys that the bootstrapping server generated.
 func (t *term) initTrust(ctx context.Context) error {
 	own, snap := t.s.cfg.Trust, t.s.store.Snapshot()
-	if own == nil || snap.Keyring() != nil || snap.Level() < feature.Trust {
+	if own == nil || snap.Keyring() != nil {
 		return nil
 	}
 	if founding, fromToken := trust.FoundingOf(own); fromToken {

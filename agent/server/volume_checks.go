@@ -34,7 +34,7 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 		g.SetLimit(maxVolumeOps)
 		for v := range snap.Volumes() {
 			n := snap.Node(v.NodeID)
-			if checksDirs(snap, n) && v.Pool == nil && v.Dir != "" {
+			if isReady(n) && v.Pool == nil && v.Dir != "" {
 				g.Go(func() error { return t.checkVolumeDir(ctx, snap, v, n) })
 			}
 		}
@@ -48,8 +48,8 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 	}
 }
 
-func checksDirs(snap *state.Snapshot, n *state.Node) bool {
-	return n != nil && n.Status == state.NodeStatusReady && min(n.Level, snap.Level()) >= feature.VolumeDirChecks
+func isReady(n *state.Node) bool {
+	return n != nil && n.Status == state.NodeStatusReady
 }
 
 func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *state.Volume, n *state.Node) error {
@@ -94,7 +94,7 @@ func (t *term) findOtherCopies(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(maxVolumeOps)
 	for n := range snap.PresentNodes() {
-		if checksDirs(snap, n) && !snap.AwaitsNode(n.ID) {
+		if isReady(n) && !snap.AwaitsNode(n.ID) {
 			g.Go(func() error { return t.findOtherCopiesOn(ctx, n, directories, unlisted) })
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/consensus"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,9 +15,6 @@ const startTimeout = 2 * time.Minute
 // failedServers returns the IDs of the servers that a joining machine may replace.
 func (s *Server) failedServers(ctx context.Context) (failed []string) {
 	snap := s.store.Snapshot()
-	if snap.Level() < feature.WantedServers {
-		return nil
-	}
 	peers := map[string]consensus.Peer{}
 	for _, p := range s.raft.Peers() {
 		peers[p.ID] = p
@@ -58,7 +54,7 @@ func (s *Server) hasFailed(ctx context.Context, m *state.TrustedNode, p consensu
 func (t *term) initWantedServers(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	expect := t.s.cfg.Server.BootstrapExpect
-	if snap.Level() < feature.WantedServers || snap.WantedServersSet() || expect <= state.DefaultWantedServers {
+	if snap.WantedServersSet() || expect <= state.DefaultWantedServers {
 		return nil
 	}
 	_, _, err := t.s.commit(ctx, state.SetWantedServers{

@@ -10,7 +10,7 @@ import (
 
 // checkPool reports a node pool that does not exist.
 func (c *checker) checkPool(job *state.Job) {
-	if pool := state.PoolOf(job.NodePool); c.snap.NodePool(pool) == nil && c.snap.Level() >= 2 {
+	if pool := state.PoolOf(job.NodePool); c.snap.NodePool(pool) == nil {
 		c.add(job, state.Prerequisite{
 			Kind: state.PrerequisiteNodePool, Blocking: true,
 			Summary: fmt.Sprintf("Node pool %q does not exist. Create it:", pool),

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/jobspecs"
@@ -34,7 +33,6 @@ func AccessWarnings(snap *state.Snapshot, job *state.Job) []string {
 // refusedReads describes the reads that would fail, and returns the namespaces and paths that policies do not allow.
 func refusedReads(snap *state.Snapshot, job *state.Job) (warnings []string, refused map[[2]string]bool) {
 	refused = map[[2]string]bool{}
-	usesGrant := false
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
 		for k := range g.Tasks {
@@ -47,7 +45,6 @@ func refusedReads(snap *state.Snapshot, job *state.Job) (warnings []string, refu
 			for _, v := range jobspecs.TaskVariables(job, g, t) {
 				key := [2]string{v.Namespace, v.Path}
 				if !access.Forbids(v.Namespace, v.Path) {
-					usesGrant = usesGrant || v.Namespace != job.Namespace
 					continue
 				}
 				if !refused[key] && len(warnings) < maxRefusals {
@@ -58,9 +55,6 @@ func refusedReads(snap *state.Snapshot, job *state.Job) (warnings []string, refu
 		}
 	}
 
-	if usesGrant {
-		warnings = append(warnings, oldNodeWarning(snap)...)
-	}
 	return warnings, refused
 }
 
@@ -72,14 +66,4 @@ func describeRefusal(job *state.Job, t *state.Task, v jobspecs.RequiredVariable)
 	return fmt.Sprintf("task %q cannot start: no policy lets it read variable %q in namespace %q; attach one with %s",
 		t.Name, v.Path, v.Namespace,
 		suggest.Inline("acl policy apply --job "+suggest.Quote(job.IdentityID()), job.Namespace, "NAME", "FILE"))
-}
-
-func oldNodeWarning(snap *state.Snapshot) []string {
-	for n := range snap.PresentNodes() {
-		if n.Level < feature.VariableGrants {
-			return []string{"templates that read another namespace fail on older agents, such as that of node " +
-				n.Name + "; upgrade them"}
-		}
-	}
-	return nil
 }

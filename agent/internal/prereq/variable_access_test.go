@@ -1,14 +1,13 @@
 package prereq
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/state"
 )
 
 func TestVariablesOfOtherNamespacesNeedAGrant(t *testing.T) {
-	snap := cluster(t, func(n *state.Node) { n.Level = 4 })
+	snap := cluster(t, nil)
 	j := job(t, "web", "", "", "")
 	j.TaskGroups[0].Tasks[0].Templates = []state.Template{{EmbeddedTmpl: `{{ nomadVar "mail@*" }}`}}
 	if got := AccessWarnings(snap, j); len(got) > 0 {
@@ -24,7 +23,7 @@ func TestVariablesOfOtherNamespacesNeedAGrant(t *testing.T) {
 	p.JobACL = &state.JobACL{Namespace: j.Namespace}
 	snap, _ = snap.With(snap.Index()+1, 1, state.PutACLPolicy{Policy: p, Time: 4})
 	got := check(snap, j)
-	if len(got) != 2 || !strings.Contains(got[0].Summary, "older agents") || got[1].Kind != state.PrerequisiteVariable {
-		t.Errorf("got %+v, want the old node and the missing variable", got)
+	if len(got) != 1 || got[0].Kind != state.PrerequisiteVariable {
+		t.Errorf("got %+v, want the missing variable", got)
 	}
 }

@@ -211,7 +211,7 @@ func (i inspector) inspectPrimary() {
 	case status.NearlyFull:
 		i.warn("volume is nearly full", fmt.Sprintf("At least %d%% of its space for files is used; its capacity is "+
 			"%d MiB. %s.", nearlyFullPercent, pool.CapacityMB, grow))
-	case status.UsedMB*100 >= pool.CapacityMB*nearlyFullPercent: // it is not mounted, or the agent is older
+	case status.UsedMB*100 >= pool.CapacityMB*nearlyFullPercent: // it is not mounted
 		i.warn("volume is nearly full", fmt.Sprintf("%d of %d MiB are used. %s.", status.UsedMB, pool.CapacityMB,
 			grow))
 	}

@@ -217,7 +217,7 @@ func (p restorePlacement) sizes(space func(*state.VolumeRestore) int64) (pooled 
 // storageRejections returns why a node cannot take the data.
 func (p restorePlacement) storageRejections(n *state.Node, space func(*state.VolumeRestore) int64) (reasons []string) {
 	if n.Attributes[state.AttrRestic] == "" {
-		reasons = append(reasons, "restic is not installed, or the agent is too old")
+		reasons = append(reasons, "restic is not installed")
 	}
 
 	pooled, diskMB := p.sizes(space)

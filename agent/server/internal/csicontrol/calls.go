@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/csi"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/sched/csivolumes"
 	"github.com/drover-io/drover/state"
 )
@@ -117,7 +116,7 @@ func (l *loop) callForVolume(ctx context.Context, snap *state.Snapshot, c csivol
 	case c.Step == state.CSIStepCreate:
 		err = create(ctx, controller, v, row, &result)
 		mayBeLocal := snap.CSIPlugins()[row.CSI.PluginID].ControllerScope(c.Controller) != ""
-		if mayBeLocal && len(result.Topologies) == 0 && snap.Level() >= feature.CSICreatedOn {
+		if mayBeLocal && len(result.Topologies) == 0 {
 			result.CreatedOn = c.Controller.HostID
 		}
 	case c.Step == state.CSIStepValidate:

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/state"
 )
@@ -146,7 +145,7 @@ func (d *Directory) refresh(snap *state.Snapshot, now time.Time) {
 
 func (d *Directory) allReported(snap *state.Snapshot) bool {
 	for n := range snap.Nodes() {
-		shares := n.Level >= feature.ImageSharing && n.Drivers["containerd"].Healthy
+		shares := n.Drivers["containerd"].Healthy
 		if _, reported := d.reports[n.ID]; shares && !reported && n.Status == state.NodeStatusReady {
 			return false
 		}

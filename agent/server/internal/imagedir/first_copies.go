@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/platform"
 	"github.com/drover-io/drover/sched"
@@ -27,7 +26,7 @@ type firstCopyFailures struct {
 // planFirstCopies orders a pull of each image that a periodic or parameterized job needs and no node has. The registry
 // may delete the digest before the next run.
 func (d *Directory) planFirstCopies(snap *state.Snapshot, now time.Time) {
-	if snap.Passive() || snap.Level() < feature.ImagePlatforms {
+	if snap.Passive() {
 		return
 	}
 
@@ -60,7 +59,7 @@ func (d *Directory) nodesWithoutCopy(snap *state.Snapshot, img versionImage) map
 	byArch := map[string][]*state.Node{}
 	for _, id := range slices.Sorted(maps.Keys(d.reports)) {
 		n := snap.Node(id)
-		available := n != nil && n.TakesWork() && n.Level >= feature.ImagePlatforms && d.reports[id].Room > 0
+		available := n != nil && n.TakesWork() && d.reports[id].Room > 0
 		if !available || held[archOf(n)] || platform.Unsupported(images, n) != nil {
 			continue
 		}

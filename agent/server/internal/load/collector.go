@@ -3,7 +3,6 @@ package load
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -123,11 +122,7 @@ func (c *Collector) fetch(ctx context.Context, r *report) (*api.LoadResponse, er
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.timeout, requestTimeout))
 	defer cancel()
 	resp, err := c.Fetch(ctx, r.node, &r.request)
-	var refusal *api.Error
-	switch {
-	case errors.As(err, &refusal) && refusal.Code == api.CodeNoRoute:
-		return nil, fmt.Errorf("the agent of node %s is too old to report load; upgrade it", r.node.Name)
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("node %s does not report its load: %.200s", r.node.Name, err.Error())
 	}
 	return resp, nil

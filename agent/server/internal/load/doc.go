@@ -5,6 +5,6 @@
 // group. Nodes keep no state for this and need not know the policies. Nothing is requested while no group scales, and
 // nothing is written to the Raft log.
 //
-// A node that does not respond in time, or whose agent is too old to know the request, makes its part of a sample
-// missing. So does a counter that has just appeared or was reset.
+// A node that does not respond in time makes its part of a sample missing. So does a counter that has just appeared or
+// was reset.
 package load

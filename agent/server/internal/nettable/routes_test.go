@@ -63,10 +63,8 @@ func (r *routingFixture) apply(cmd state.Command) {
 	if err != nil || json.NewDecoder(flate.NewReader(bytes.NewReader(data))).Decode(&u) != nil {
 		r.t.Fatalf("read the update: %v", err)
 	}
-	old := u
-	old.Owners = nil // as an agent at feature level 3 decodes it
-	_, oldAgrees := r.node.With(&old)
-	if r.node, _ = r.node.With(&u); !oldAgrees || r.node.RestartDigest() != u.RestartDigest {
+	var agrees bool
+	if r.node, agrees = r.node.With(&u); !agrees || r.node.RestartDigest() != u.RestartDigest {
 		r.t.Fatal("a node's table differs from the server's")
 	}
 	if err := r.proxy.Set(r.node); err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -82,10 +81,7 @@ func (s *Service) changeBackups(ctx context.Context, l *location, add *state.Bac
 		return nil
 	}
 
-	add, err := rowOf(s.cfg.Store.Snapshot(), add)
-	if err != nil {
-		return err
-	}
+	add = rowOf(s.cfg.Store.Snapshot(), add)
 	return s.cfg.Commit(ctx, state.ChangeBackups{
 		Term: s.cfg.Term, Location: l.settings.Location, Add: add, Remove: remove, Time: s.cfg.Now(),
 	})
@@ -174,7 +170,7 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 	}
 
 	started := s.cfg.Clock().UnixNano()
-	s.comparisons.prepare(req, node)
+	req.Compare = s.comparisons.waiting.Load() > 0
 	idle, watched, stop := watchIdle(ctx, l.store)
 	defer stop()
 
@@ -212,9 +208,7 @@ func (s *Service) saveUnit(ctx context.Context, l *location, u unit, previous hi
 
 		v.Snapshot, v.Time, v.Live = r.Snapshot, started, r.Live
 		v.Bytes, v.Uploaded = r.Bytes, r.Uploaded
-		if snap.Level() >= feature.BackupContents {
-			v.Allocated = max(0, r.Allocated)
-		}
+		v.Allocated = max(0, r.Allocated)
 		v.Mode, v.UID, v.GID = r.Mode, r.UID, r.GID
 		v.Inconsistent = r.Inconsistent
 		saved = append(saved, v)
@@ -247,8 +241,8 @@ func (s *Service) countBytes(u unit) func(api.NodeBackupProgress) {
 func (l *location) writeManifest(ctx context.Context, snap *state.Snapshot, b *state.Backup,
 	auditLogs ...string) (id string, err error) {
 	m := backupmanifest.Manifest{
-		Fenced:    snap.Level() >= feature.BackupWriters,
 		ClusterID: l.clusterID, Backup: *b, Passwords: map[string]string{}, RecoveryCode: snap.RecoveryCode(),
+		Fenced: true,
 	}
 	for _, v := range b.Volumes {
 		m.Passwords[v.Repository] = l.password(v.Repository)

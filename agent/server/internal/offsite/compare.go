@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -15,17 +14,6 @@ import (
 type comparisons struct {
 	waiting atomic.Int32 // calls of Compare; nodes compare what they save while there is one
 	equal   sync.Map     // by repository, the last restic snapshot that a node has found equal
-}
-
-// prepare completes the request for a node.
-func (c *comparisons) prepare(req *api.NodeBackupRequest, node *state.Node) {
-	req.Compare = c.waiting.Load() > 0
-
-	if node.Level < feature.BackupContents { // it would skip files by times that may not match their contents
-		for i := range req.Volumes {
-			req.Volumes[i].Parent = ""
-		}
-	}
 }
 
 func (c *comparisons) record(repository string, saved api.SavedVolume) {
@@ -69,8 +57,8 @@ func (c *comparisons) result(b *state.Backup) (*api.BackupComparison, []api.Back
 		case equal == v.Snapshot:
 			result.Equal++
 		default:
-			return nil, nil, api.NewError(api.CodeConflict, "upgrade that node",
-				"volume %s was saved but not compared, because the agent on node %.8s is too old", v.Name, v.NodeID)
+			return nil, nil, api.NewError(api.CodeConflict, "try again",
+				"node %.8s has saved volume %s without comparing it", v.NodeID, v.Name)
 		}
 	}
 

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -38,15 +37,5 @@ func TestOnlyComparedVolumesCountAsEqual(t *testing.T) {
 	}
 	if _, _, err := c.result(&state.Backup{Volumes: []state.BackupVolume{{Type: api.VolumeTypeNamed}}}); err == nil {
 		t.Error("comparing nothing has succeeded")
-	}
-}
-
-func TestOlderNodesGetNoParent(t *testing.T) {
-	for node, want := range map[*state.Node]string{{Level: feature.Backups}: "", {Level: state.MaxLevel}: "1"} {
-		req := &api.NodeBackupRequest{Volumes: []api.NodeBackupVolume{{Parent: "1"}}}
-		new(comparisons).prepare(req, node)
-		if got := req.Volumes[0].Parent; got != want || req.Compare {
-			t.Errorf("level %d: got %+v, want the parent %q", node.Level, req, want)
-		}
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -24,10 +23,6 @@ const maxParts = 256
 
 func ofCluster(repository string) bool {
 	return backupmanifest.Original(repository) == clusterRepository
-}
-
-func replaceable(snap *state.Snapshot, repository string) bool {
-	return !ofCluster(repository) || snap.Level() >= feature.BackupRepair
 }
 
 // Damaged returns the damaged repositories that the newest backup needs. The others affect only older backups.
@@ -122,7 +117,7 @@ func (s *Service) recordDamage(ctx context.Context, l *location, repository stri
 
 // suspect has a repository verified before its next backup, if damage could be the cause of err.
 func (s *Service) suspect(ctx context.Context, l *location, repository string, err error) {
-	if err != nil && ctx.Err() == nil && !ofLocation(err) && l.level >= feature.BackupRepair {
+	if err != nil && ctx.Err() == nil && !ofLocation(err) {
 		_ = s.setSuspect(ctx, l, repository, true) // the operation that has failed is repeated
 	}
 }
@@ -130,20 +125,8 @@ func (s *Service) suspect(ctx context.Context, l *location, repository string, e
 // suspectAll has every repository read before it is reused. Another copy of the cluster may have found damage, and a
 // full or read-only location could not have recorded that.
 func (l *location) suspectAll(ctx context.Context, next *state.BackupSettings) (err error) {
-	if l.level >= feature.BackupRepair {
-		next.Verification.Suspects, err = l.repositories(ctx)
-	}
+	next.Verification.Suspects, err = l.repositories(ctx)
 	return err
-}
-
-// mayBeSuspect replaces suspectAll at a feature level that cannot store suspects. It reports whether no backup has
-// written to a repository since backups were configured or resumed.
-func mayBeSuspect(snap *state.Snapshot, repository string) bool {
-	saved := func(v state.BackupVolume) bool { return v.Repository == repository && v.Error == "" }
-	return snap.Level() < feature.BackupRepair && !slices.ContainsFunc(snap.Backups(), func(b *state.Backup) bool {
-		wrote := ofCluster(repository) || slices.ContainsFunc(b.Volumes, saved)
-		return wrote && b.Time >= snap.BackupSettings().Since
-	})
 }
 
 // switchDamage sets aside the known damage of the current location, and recalls that of another.
@@ -197,12 +180,8 @@ func (s *Service) prepareVolume(ctx context.Context, l *location, original strin
 // prepare returns the first of a repository and its replacements without known damage, and creates it if necessary.
 // restic would reuse the damaged data, even without a parent. failed means that the last backup into it has failed.
 func (s *Service) prepare(ctx context.Context, l *location, repository, parent string, failed bool) (string, error) {
-	irreplaceable := !replaceable(s.cfg.Store.Snapshot(), repository)
 	if !s.isDamaged(repository) {
-		switch contested := mayBePruned(s.cfg.Store.Snapshot(), repository, s.cfg.Clock()); {
-		case contested && irreplaceable:
-			return "", errIrreplaceable("may be pruned by the former writer for a day after the takeover")
-		case contested:
+		if mayBePruned(s.cfg.Store.Snapshot(), repository, s.cfg.Clock()) {
 			return s.prepare(ctx, l, backupmanifest.Replacement(repository), "", false)
 		}
 
@@ -214,16 +193,7 @@ func (s *Service) prepare(ctx context.Context, l *location, repository, parent s
 		return repository, l.noteIndex(ctx, repository)
 	}
 
-	if irreplaceable {
-		return "", errIrreplaceable("is damaged")
-	}
 	return s.prepare(ctx, l, backupmanifest.Replacement(repository), "", false)
-}
-
-func errIrreplaceable(problem string) error {
-	return fmt.Errorf("the repository of the state %s, and replacing it requires feature level %d; finish the "+
-		"upgrade of the servers with `drover upgrade finalize`, or configure an empty location", problem,
-		feature.BackupRepair)
 }
 
 // inspect creates a repository, or checks that it opens and has all the data that its index lists. It reads that data
@@ -250,10 +220,9 @@ func (s *Service) inspect(ctx context.Context, l *location, repository, parent s
 		return err
 	}
 
-	snap := s.cfg.Store.Snapshot()
-	needed := referenced(snap)[repository]
+	needed := referenced(s.cfg.Store.Snapshot())[repository]
 	switch {
-	case s.isSuspect(repository) || mayBeSuspect(snap, repository):
+	case s.isSuspect(repository):
 		if err := l.verify(ctx, repository, needed, 1, 1); err != nil {
 			return err
 		}

@@ -176,19 +176,6 @@ func TestVerificationReadsAllOfASuspect(t *testing.T) {
 	}
 }
 
-func TestSuspectsAreDerivedAtLevel5(t *testing.T) {
-	base := st.All(st.Row(&state.BackupSettings{Since: 2}), func(c *st.Cluster) { c.Level = 5 })
-	backup := func(at int64, file string) st.Change {
-		return st.Row(&state.Backup{ID: "1", Time: at, Volumes: []state.BackupVolume{savedAs(file)}})
-	}
-
-	suspect := func(c *st.Cluster) bool { return mayBeSuspect(c.Snapshot(), repositoryWith(newData)) }
-	st.Check(t, base, suspect, st.Cases[bool]{
-		true:  {"saved before": backup(1, newData), "another saved since": backup(3, deletedData)},
-		false: {"saved since": backup(3, newData), "level 6": func(c *st.Cluster) { c.Level = 6 }},
-	})
-}
-
 func TestLostPackIsDamage(t *testing.T) {
 	c := newStubbedCluster(t)
 	s := strictPacks{c.directory()}

@@ -1,7 +1,6 @@
 package offsite
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,23 +10,12 @@ import (
 )
 
 func TestRowOfAnotherWriter(t *testing.T) {
-	for _, tc := range []struct {
-		level        int
-		writer, want string
-	}{
-		{6, "p.new", "p.new false"}, {6, "p", "p false"}, {6, "", " false"},
-		{6, "p.rehearsal", "p.rehearsal true"}, {6, "p.new.rehearsal", "p.new.rehearsal true"},
-		{5, "p.new", " false"}, {5, "p.rehearsal", "refused"},
+	snap := st.New(t, st.Row(&state.BackupSettings{Writer: "p.new"})).Snapshot()
+	for writer, foreign := range map[string]bool{
+		"p.new": false, "p": false, "": false, "p.rehearsal": true, "p.new.rehearsal": true,
 	} {
-		c := st.New(t, st.Row(&state.BackupSettings{Writer: "p.new"}))
-		c.Level = tc.level
-
-		got := "refused"
-		if row, err := rowOf(c.Snapshot(), &state.Backup{Writer: tc.writer}); err == nil {
-			got = fmt.Sprint(row.Writer, " ", row.Foreign)
-		}
-		if got != tc.want {
-			t.Errorf("%+v: got %q", tc, got)
+		if row := rowOf(snap, &state.Backup{Writer: writer}); row.Writer != writer || row.Foreign != foreign {
+			t.Errorf("writer %q: got %+v, want Foreign = %t", writer, row, foreign)
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 )
 
 // probe tests a location. One that the cluster owns may be full, because new settings are the way to free it.
@@ -62,7 +61,7 @@ func (l *location) pruneWholePacks(ctx context.Context, repository string) error
 	}
 
 	err = l.explainUnreachable(ctx, l.write(ctx, added))
-	if errors.Is(err, store.ErrFull) && l.level >= feature.BackupRepair { // an older leader does not repair the index
+	if errors.Is(err, store.ErrFull) {
 		if err := l.removeUnshared(ctx, repository, packs); err != nil {
 			return err
 		}

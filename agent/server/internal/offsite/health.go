@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -180,7 +179,7 @@ func covered(snap *state.Snapshot) map[string][]string {
 func resticProblems(snap *state.Snapshot) (all []state.Problem) {
 	var lacking []*state.Node
 	for n := range snap.PresentNodes() {
-		if n.Status == state.NodeStatusReady && n.Level >= feature.Backups && n.Attributes[state.AttrRestic] == "" {
+		if n.Status == state.NodeStatusReady && n.Attributes[state.AttrRestic] == "" {
 			lacking = append(lacking, n)
 		}
 	}
@@ -223,7 +222,7 @@ func coverageWarnings(snap *state.Snapshot, visible func(namespace string) bool,
 	}
 
 	scheduled := settings.Location != "" && settings.Every > 0
-	if scheduled || settings.Declined || snap.Level() < feature.Backups {
+	if scheduled || settings.Declined {
 		return nil
 	}
 	if overdue, _ := overdueData(snap, visible, now); len(overdue) > 0 {

@@ -20,7 +20,6 @@ import (
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -40,7 +39,6 @@ type location struct {
 	code      string // opens the cluster's repository
 	limit     *rest.Limit
 	fence     *fence
-	level     int
 	keys      *sync.Map // a restic.MasterKey by repository
 	indexes   *sync.Map // by repository, see noteIndex
 	tempDir   string
@@ -77,8 +75,7 @@ func (s *Service) openWith(snap *state.Snapshot, settings state.BackupSettings,
 	}
 
 	l := &location{settings: settings, clusterID: snap.ClusterID(), seed: seed, code: string(code), fence: &s.fence,
-		limit: &s.limit, level: snap.Level(), keys: new(sync.Map), indexes: new(sync.Map), tempDir: s.cfg.Dir,
-		newAccessKey: newAccessKey}
+		limit: &s.limit, keys: new(sync.Map), indexes: new(sync.Map), tempDir: s.cfg.Dir, newAccessKey: newAccessKey}
 	l.store, err = store.Open(cfg)
 	return l, err
 }
@@ -190,8 +187,7 @@ func (l *location) errEmptied() error {
 }
 
 func (l *location) writeMarker(ctx context.Context, writer string) error {
-	m := store.Marker{ClusterID: l.clusterID, Writer: writer, Fenced: l.level >= feature.BackupWriters}
-	return store.WriteMarker(ctx, l.store, m)
+	return store.WriteMarker(ctx, l.store, store.Marker{ClusterID: l.clusterID, Writer: writer, Fenced: true})
 }
 
 func isHex(s string, length int) bool {

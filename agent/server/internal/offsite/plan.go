@@ -26,9 +26,7 @@ type unit []source
 // units returns the volumes that a backup must contain.
 func units(snap *state.Snapshot) []unit {
 	all := unlabeledUnits(snap)
-	if snap.Level() >= feature.BackupContents {
-		labelUnits(snap, all)
-	}
+	labelUnits(snap, all)
 	if snap.Level() >= feature.ConsistentBackups {
 		all = joinUnits(snap, all)
 	}
@@ -133,8 +131,6 @@ func (u unit) check(snap *state.Snapshot) error {
 		return fmt.Errorf("node %s no longer exists", u[0].entry.NodeID)
 	case n.Status != state.NodeStatusReady:
 		return fmt.Errorf("node %s is %s", n.Name, n.Status)
-	case n.Level < feature.Backups:
-		return fmt.Errorf("the agent on node %s is too old to take backups; upgrade it", n.Name)
 	}
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/internal/backup/rest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -108,7 +107,7 @@ func (s *Service) syncRepository(ctx context.Context, l *location, repository st
 		switch lost := checkPresent([]string{b.Snapshot}, stored); {
 		case lost == nil || backupmanifest.RepositoryOf(b) != repository:
 		case !slices.Contains(listed, b.Snapshot): // the import has replaced its row
-		case mayHaveExpired && isRetried(snap, importErr): // the next attempt needs it
+		case mayHaveExpired && isRetried(importErr): // the next attempt needs it
 		case mayHaveExpired && !s.isDamaged(repository):
 			s.cfg.Log.Warn("a backup is no longer at the location", "id", b.ID)
 			err = s.changeBackups(ctx, l, nil, b.ID)
@@ -123,8 +122,8 @@ func (s *Service) syncRepository(ctx context.Context, l *location, repository st
 }
 
 // isRetried reports whether a failed import may yet add rows that isOfOldCopy needs, or that need it.
-func isRetried(snap *state.Snapshot, err error) bool {
-	return err != nil && !restic.IsDamage(err) && snap.Level() >= feature.BackupWriters
+func isRetried(err error) bool {
+	return err != nil && !restic.IsDamage(err)
 }
 
 // importBackups records the manifests among the given snapshots. It reports damage only if nothing else has failed.
@@ -137,7 +136,7 @@ func (s *Service) importBackups(ctx context.Context, l *location, r *restic.Repo
 			continue
 		}
 
-		if e.Writer == "" && isRetried(s.cfg.Store.Snapshot(), failure) {
+		if e.Writer == "" && isRetried(failure) {
 			break
 		}
 

@@ -20,7 +20,7 @@ import (
 //
 // testdata/bd5e0782.tar.gz has the location and the recovery code of a cluster of that release. It took two backups of
 // the directory volume ledger, whose file contained "first".
-func restoreReleased(t *testing.T, level int) (*testCluster, *backupmanifest.Fetched) {
+func restoreReleased(t *testing.T) (*testCluster, *backupmanifest.Fetched) {
 	tier.Slow(t, "runs restic")
 	need.Program(t, "restic")
 	t.Parallel()
@@ -34,14 +34,12 @@ func restoreReleased(t *testing.T, level int) (*testCluster, *backupmanifest.Fet
 	c.ok(err)
 
 	c.restoreFrom(released)
-	if level > c.snap().Level() {
-		c.apply(state.RaiseLevel{Term: 1, Level: level})
-	}
+	c.apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel})
 	return c, released
 }
 
 func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
-	c, released := restoreReleased(t, state.MaxLevel)
+	c, released := restoreReleased(t)
 	ctx := t.Context()
 	c.edit(func(s *state.BackupSettings) { s.Paused = false }) // the original cluster, after its upgrade
 	c.pass(time.Hour)

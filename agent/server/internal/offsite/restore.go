@@ -264,7 +264,7 @@ func checkRestoreTarget(snap *state.Snapshot, r *state.VolumeRestore) error {
 	case n.Status != state.NodeStatusReady:
 		return fmt.Errorf("node %s is %s", n.Name, n.Status)
 	case n.Attributes[state.AttrRestic] == "":
-		return fmt.Errorf("node %s lacks restic, or its agent is too old; install or upgrade it", n.Name)
+		return fmt.Errorf("node %s lacks restic; install it", n.Name)
 	case pooled && !v.Pool.Created && v.Pool.Primary().Status.Problem != "":
 		return fmt.Errorf("node %s cannot create the volume: %s", n.Name, v.Pool.Primary().Status.Problem)
 	case !target.Settled:

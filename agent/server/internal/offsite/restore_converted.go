@@ -6,7 +6,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -31,7 +30,6 @@ func (s *Service) checkNotConverted(ctx context.Context, snap *state.Snapshot, r
 	var unknown error
 	for n := range snap.PresentNodes() {
 		switch {
-		case n.Level < feature.Backups:
 		case snap.AwaitsNode(n.ID):
 			absent = append(absent, n.Name)
 		case n.Status == state.NodeStatusReady:

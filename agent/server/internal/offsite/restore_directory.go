@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -19,9 +18,6 @@ import (
 func (s *Service) locateDirectory(ctx context.Context, snap *state.Snapshot, r *state.VolumeRestore) error {
 	target, drop := snap.RestoreTarget(r), state.UpdateRestore{Op: state.RestoreDrop}
 	n := snap.Node(target.NodeID)
-	if n.Level < feature.Backups { // it cannot be asked
-		return s.updateRestore(ctx, r.Ref(), drop)
-	}
 
 	own, err := s.findDirectory(ctx, n, api.VolumeOrder{Name: r.Key, Dir: target.Dir})
 	switch {
@@ -62,9 +58,6 @@ func (s *Service) adoptMovedDirectory(ctx context.Context, snap *state.Snapshot,
 	var absent []string
 	var copies, last []survivingCopy
 	for n := range snap.PresentNodes() {
-		if n.Level < feature.Backups {
-			continue
-		}
 		if snap.AwaitsNode(n.ID) || n.Status != state.NodeStatusReady {
 			absent = append(absent, n.Name)
 			continue

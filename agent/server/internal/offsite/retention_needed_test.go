@@ -30,13 +30,13 @@ func TestBackupStaysWhileAJobWaitsForIt(t *testing.T) {
 	})
 }
 
-func TestUnitsAreLabeledFromLevel6(t *testing.T) {
+func TestUnitsAreLabeled(t *testing.T) {
 	labeled := func(c *st.Cluster) bool {
 		u := units(c.Snapshot())[0]
 		return u[0].entry.Unit != "" && u[0].entry.Unit == u[1].entry.Unit
 	}
 	st.Check(t, st.SecondVolume(nil), labeled, st.Cases[bool]{
 		true:  {"written together": nil},
-		false: {"read-only": st.ReadOnly, "level 5": func(c *st.Cluster) { c.Level = 5 }},
+		false: {"read-only": st.ReadOnly},
 	})
 }

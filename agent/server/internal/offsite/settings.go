@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
@@ -57,10 +56,8 @@ func (s *Service) abandon() {
 
 // leave removes what belongs to the current location. The secrets and the known damage stay, so that the cluster can
 // return to it. to is the next location, or "".
-func leave(s *state.BackupSettings, to string, level int) {
-	if level >= feature.BackupRepair {
-		switchDamage(s, to)
-	}
+func leave(s *state.BackupSettings, to string) {
+	switchDamage(s, to)
 	if s.Paused { // a restored cluster has the ID of the original's writer, and must not return as that writer
 		s.Writer = backupmanifest.Successor(s.Writer)
 	}
@@ -83,7 +80,7 @@ func (s *Service) Disable(ctx context.Context) error {
 
 	err := s.change(ctx, func(next *state.BackupSettings) error {
 		if next.Location != "" {
-			leave(next, "", s.cfg.Store.Snapshot().Level())
+			leave(next, "")
 		}
 		next.Declined, next.Needed = canDecline, nil
 		return nil
@@ -155,7 +152,7 @@ func (s *Service) Configure(ctx context.Context, wanted api.BackupSettings, give
 		}
 
 		if moved {
-			leave(next, parsed.String(), s.cfg.Store.Snapshot().Level())
+			leave(next, parsed.String())
 		}
 		if moved || next.Every != wanted.Every {
 			next.Since = s.cfg.Clock().UnixNano()
@@ -269,11 +266,8 @@ func (s *Service) reuse(ctx context.Context, l *location, next *state.BackupSett
 		return err
 	}
 
-	if writer == "" {
-		wasRestored := strings.Contains(next.Writer, ".")
-		if wasRestored || l.level >= feature.BackupRepair { // nothing is known about the last writer
-			next.Writer = backupmanifest.SuccessorOfUnrelated(next.Writer)
-		}
+	if writer == "" { // nothing is known about the last writer
+		next.Writer = backupmanifest.SuccessorOfUnrelated(next.Writer)
 		return l.takeOver(ctx, next)
 	}
 	next.Paused = writer != next.Writer

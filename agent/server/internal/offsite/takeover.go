@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -15,7 +14,7 @@ func (l *location) takeOver(ctx context.Context, next *state.BackupSettings) err
 	defer l.fence.restart()
 
 	err := l.writeMarker(ctx, next.Writer)
-	next.MarkerPending = errors.Is(err, store.ErrFull) && l.level >= feature.BackupRepair
+	next.MarkerPending = errors.Is(err, store.ErrFull)
 	if next.MarkerPending {
 		return store.RevokeMarker(ctx, l.store)
 	}

@@ -26,8 +26,6 @@ func TestResumeAtAFullLocationStopsTheOriginal(t *testing.T) {
 	c.s3.Fail(s3test.ReadOnly)
 	c.fails(c.Resume(ctx), "read-only")
 	c.s3.Fail(s3test.Full)
-	original.level = 5
-	c.fails(original.takeOver(ctx, new(state.BackupSettings)), "is full")
 	c.ok(original.checkMarker(ctx))
 
 	c.ok(c.Resume(ctx))

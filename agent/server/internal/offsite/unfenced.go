@@ -6,7 +6,6 @@ import (
 
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,7 +16,7 @@ const unfencedPeriod = 24 * time.Hour
 func nextWriter(snap *state.Snapshot, displaced store.Marker, now time.Time) string {
 	settings := snap.BackupSettings()
 	mayHaveOldCopy := slices.ContainsFunc(snap.Backups(), func(b *state.Backup) bool { return b.Writer == "" })
-	mayBeRevoked := displaced.Writer == "" && (settings.Paused || snap.Level() >= feature.BackupRepair)
+	mayBeRevoked := displaced.Writer == ""
 
 	switch {
 	case mayBeRevoked && mayHaveOldCopy, backupmanifest.FollowsUnrelated(settings.Writer, displaced.Writer):
@@ -62,11 +61,6 @@ func mayBePruned(snap *state.Snapshot, repository string, now time.Time) bool {
 // wroteTo reports whether the cluster has added a backup to a repository since it took over.
 func wroteTo(snap *state.Snapshot, repository string) bool {
 	return slices.ContainsFunc(snap.Backups(), func(b *state.Backup) bool {
-		return isOwn(snap, b) && slices.Contains(writtenBy(b), repository)
+		return b.Writer == snap.BackupSettings().Writer && slices.Contains(writtenBy(b), repository)
 	})
-}
-
-func isOwn(snap *state.Snapshot, b *state.Backup) bool {
-	settings := snap.BackupSettings()
-	return b.Writer == settings.Writer || snap.Level() < feature.BackupWriters && b.Time >= settings.Since
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/restic"
 	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -49,7 +47,7 @@ func (c *testCluster) wantKeptByPruning(location string, objects []string) {
 }
 
 func TestBackupSurvivesPruningByReleasedOriginal(t *testing.T) {
-	c, released := restoreReleased(t, state.MaxLevel)
+	c, released := restoreReleased(t)
 	old := released.Backup.Volumes[0]
 	finish, doomed := c.startPruning(old.Repository)
 
@@ -64,7 +62,7 @@ func TestBackupSurvivesPruningByReleasedOriginal(t *testing.T) {
 }
 
 func TestBackupSurvivesPruningThatHasLeftNoTraceYet(t *testing.T) {
-	c, released := restoreReleased(t, state.MaxLevel)
+	c, released := restoreReleased(t)
 	knownToOriginal := referenced(c.snap())
 	c.ok(c.Resume(t.Context()))
 	c.ok(c.tryBackup())
@@ -84,7 +82,7 @@ func TestBackupSurvivesPruningThatHasLeftNoTraceYet(t *testing.T) {
 }
 
 func TestBackupSurvivesDeletionOfRepositoryByReleasedOriginal(t *testing.T) {
-	c, _ := restoreReleased(t, state.MaxLevel)
+	c, _ := restoreReleased(t)
 	c.ok(c.Resume(t.Context()))
 	l, err := c.open(c.snap())
 	c.ok(err)
@@ -105,7 +103,7 @@ func TestBackupSurvivesDeletionOfRepositoryByReleasedOriginal(t *testing.T) {
 }
 
 func TestOriginalStaysUnfencedWhenTheDateJumps(t *testing.T) {
-	c, _ := restoreReleased(t, state.MaxLevel)
+	c, _ := restoreReleased(t)
 	at := c.snap().LatestTime() + 1
 	ahead := time.Duration(c.cfg.Clock().UnixNano() - at)
 	c.apply(state.SetDates{Term: c.snap().LeadTerm(), Ahead: ahead, Time: at})
@@ -118,22 +116,18 @@ func TestOriginalStaysUnfencedWhenTheDateJumps(t *testing.T) {
 	}
 }
 
-func TestUpgradedOriginalIsUnfencedWhileItCanBeRolledBack(t *testing.T) {
-	for level, want := range map[int]bool{feature.Backups: true, state.MaxLevel: false} {
-		t.Run(strconv.Itoa(level), func(t *testing.T) {
-			original, released := restoreReleased(t, level)
-			original.edit(func(s *state.BackupSettings) { s.Paused = false })
-			original.ok(original.tryBackup())
-			newest, err := backupmanifest.Fetch(t.Context(), released.From, released.Code, time.Time{})
-			original.ok(err)
+func TestUpgradedOriginalIsFenced(t *testing.T) {
+	original, released := restoreReleased(t)
+	original.edit(func(s *state.BackupSettings) { s.Paused = false })
+	original.ok(original.tryBackup())
+	newest, err := backupmanifest.Fetch(t.Context(), released.From, released.Code, time.Time{})
+	original.ok(err)
 
-			c := newTestCluster(t, "unused")
-			c.restoreFrom(newest)
-			c.ok(c.Resume(t.Context()))
-			if got := followsUnfenced(c.snap(), c.cfg.Clock()); got != want {
-				t.Errorf("followsUnfenced = %t, want %t", got, want)
-			}
-		})
+	c := newTestCluster(t, "unused")
+	c.restoreFrom(newest)
+	c.ok(c.Resume(t.Context()))
+	if followsUnfenced(c.snap(), c.cfg.Clock()) {
+		t.Error("the successor waits for an original that reads the marker before each deletion")
 	}
 }
 
@@ -144,7 +138,7 @@ func TestTakingTheLocationBackAllowsForPruningByTheCopy(t *testing.T) {
 		"revoked":          {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, _ := restoreReleased(t, state.MaxLevel)
+			c, _ := restoreReleased(t)
 			c.edit(func(s *state.BackupSettings) { s.Paused = false })
 			c.ok(c.tryBackup())
 			shared := c.newest().Volumes[0].Repository
@@ -163,7 +157,7 @@ func TestTakingTheLocationBackAllowsForPruningByTheCopy(t *testing.T) {
 }
 
 func TestBackupByReleasedCopyIsForeign(t *testing.T) {
-	c, _ := restoreReleased(t, state.MaxLevel)
+	c, _ := restoreReleased(t)
 	c.edit(func(s *state.BackupSettings) { s.Paused = false })
 	c.ok(c.tryBackup())
 
@@ -192,7 +186,7 @@ func TestBackupByReleasedCopyIsForeign(t *testing.T) {
 }
 
 func TestVolumeThatMissesTheFirstBackupGetsNewRepository(t *testing.T) {
-	c, released := restoreReleased(t, state.MaxLevel)
+	c, released := restoreReleased(t)
 	c.ok(c.Resume(t.Context()))
 	c.onSave = func(*api.NodeBackupRequest) error { return os.ErrDeadlineExceeded }
 	c.ok(c.tryBackup())
@@ -202,18 +196,6 @@ func TestVolumeThatMissesTheFirstBackupGetsNewRepository(t *testing.T) {
 	c.ok(c.tryBackup())
 	c.ok(os.RemoveAll(filepath.Join(released.From.Location, released.Backup.Volumes[0].Repository)))
 	c.wantContent(c.newest().Volumes[0], []byte("second"))
-}
-
-func TestStateIsNotChangedByBothClustersAtLevel5(t *testing.T) {
-	c, released := restoreReleased(t, feature.Backups)
-	_, doomed := c.startPruning(clusterRepository)
-
-	c.ok(c.Resume(t.Context()))
-	c.fails(c.tryBackup(), "drover upgrade finalize")
-	c.wantKeptByPruning(released.From.Location, doomed)
-
-	c.apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel})
-	c.ok(c.tryBackup())
 }
 
 func TestBackupFailsIfItsDataIsDeletedMeanwhile(t *testing.T) {
@@ -252,7 +234,7 @@ func (c *testCluster) replaceByReleasedCopy(marker string) (copied state.Backup)
 func TestSoleBackupByReleasedCopyMustBeNamed(t *testing.T) {
 	for name, marker := range map[string]string{"taken back": "copy", "marker lost": ""} {
 		t.Run(name, func(t *testing.T) {
-			c, released := restoreReleased(t, state.MaxLevel)
+			c, released := restoreReleased(t)
 			c.edit(func(s *state.BackupSettings) { s.Paused = false })
 			c.ok(c.tryBackup())
 			copied := c.replaceByReleasedCopy(marker)
@@ -267,7 +249,7 @@ func TestSoleBackupByReleasedCopyMustBeNamed(t *testing.T) {
 }
 
 func TestBackupByReleasedCopyIsForeignAfterAFailedImport(t *testing.T) {
-	c, _ := restoreReleased(t, state.MaxLevel)
+	c, _ := restoreReleased(t)
 	c.edit(func(s *state.BackupSettings) { s.Paused = false })
 	c.ok(c.tryBackup())
 	copied := c.replaceByReleasedCopy(c.snap().BackupSettings().Writer)

@@ -168,7 +168,6 @@ func TestVolumeWithoutItsDataIsNotSaved(t *testing.T) {
 			"being created":    func(c *st.Cluster) { c.Volume.Pool.Created = false },
 			"missing":          func(c *st.Cluster) { c.Volume.Pool, c.Volume.Missing = nil, true },
 			"node down":        st.Down("a"),
-			"old agent":        func(c *st.Cluster) { c.Node("a").Level = 4 },
 			"second of a unit": st.SecondVolume(func(p *state.PoolVolume) { p.Created = false }),
 		},
 	})

@@ -3,7 +3,6 @@ package peering
 import (
 	"testing"
 
-	"github.com/drover-io/drover/internal/feature"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -15,19 +14,15 @@ func TestDoubtfulPortsAreStored(t *testing.T) {
 	peer.Servers, peer.Authorities = []string{"192.0.2.1:4647"}, [][]byte{ring.Certificate}
 
 	for name, c := range map[string]struct {
-		node                    state.Impairment
-		preview, oldLevel, want bool
+		node          state.Impairment
+		preview, want bool
 	}{
 		"ready":        {},
 		"disconnected": {node: state.ImpairedDisconnected, want: true},
 		"isolated":     {node: state.ImpairedIsolated, want: true},
 		"preview":      {preview: true, want: true},
-		"old level":    {preview: true, oldLevel: true},
 	} {
 		cluster := st.New(t, st.Row(ring))
-		if c.oldLevel {
-			cluster.Level = feature.DoubtfulPorts - 1
-		}
 
 		// One table stands for both regions.
 		table := &state.NetTable{

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -191,12 +190,6 @@ func (f *follower) pending(p *state.Peer, table *state.NetTable) (next state.Pee
 	f.mu.Unlock()
 
 	next = nextContact(p, latest, failure, table.Regions)
-	if f.cfg.Store.Snapshot().Level() < feature.DoubtfulPorts {
-		next.Ready = slices.Clone(next.Ready)
-		for i := range next.Ready {
-			next.Ready[i].Doubtful = false
-		}
-	}
 
 	want, _ := json.Marshal(next) // never fails
 	have, _ := json.Marshal(p.PeerContact)

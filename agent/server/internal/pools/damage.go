@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// limitDamageReport reduces the fields from feature.PoolDamage to what a cluster of some level can store.
+// limitDamageReport reduces the fields on damage and units to what a cluster of some level can store.
 func limitDamageReport(s *state.PoolStatus, level int) {
 	unit := s.Unit[:min(len(s.Unit), state.MaxPoolVolumes)]
 	s.Unit, s.Repaired = nil, clip(s.Repaired, maxNameBytes)
@@ -16,19 +16,12 @@ func limitDamageReport(s *state.PoolStatus, level int) {
 		s.HaltedFor = ""
 	}
 
-	if level < feature.PoolDamage {
-		s.DiskFailed, s.Damaged, s.Unrepairable = false, false, false
-		s.Repaired, s.Mismatch, s.NearlyFull = "", false, false
-		s.SnapshotsMB = 0
-		return
-	}
-
 	for _, id := range unit {
 		s.Unit = append(s.Unit, clip(id, maxNameBytes))
 	}
 }
 
-// damageDiffers compares the fields from feature.PoolDamage.
+// damageDiffers compares the fields on damage and units.
 func damageDiffers(a, b *state.PoolStatus) bool {
 	return a.DiskFailed != b.DiskFailed || a.Damaged != b.Damaged || a.Unrepairable != b.Unrepairable ||
 		a.Repaired != b.Repaired || a.Mismatch != b.Mismatch || !slices.Equal(a.Unit, b.Unit) ||

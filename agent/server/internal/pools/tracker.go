@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -92,9 +91,8 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 }
 
 func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date int64) state.PoolReport {
-	r := state.PoolReport{Key: s.Key, ID: s.ID, Status: s.PoolStatus, Restore: s.Restore}
+	r := state.PoolReport{Key: s.Key, ID: s.ID, Status: s.PoolStatus, Restore: s.Restore, Foreign: s.Foreign}
 	r.Status.Problem, r.Status.Snapshot = clip(s.Problem, maxProblemBytes), clip(s.Snapshot, maxNameBytes)
-	r.Foreign = s.Foreign && snap.Level() >= feature.PoolDamage
 	limitDamageReport(&r.Status, snap.Level())
 	limitGrowthReport(&r.Status, snap.Level())
 	r.Status.Keeps = nil

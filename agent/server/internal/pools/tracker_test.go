@@ -100,15 +100,13 @@ func TestRestartedReplicaDoesNotLookRecent(t *testing.T) {
 	})
 }
 
-func TestOlderServersGetNoUnknownFields(t *testing.T) {
-	for level, want := range map[int]bool{4: false, 5: true} {
-		c, status := st.New(t), imageOf(1)
-		c.Level, status.Foreign, status.Mismatch = level, true, true
+func TestDamageIsStored(t *testing.T) {
+	c, status := st.New(t), imageOf(1)
+	status.Foreign, status.Mismatch = true, true
 
-		cmds := trackerWith(c, reportOf("b", status)).Pending(c.Snapshot(), c.Now, false)
-		if r := cmds[0].(state.ReportPoolVolumes).Reports[0]; r.Foreign != want || r.Status.Mismatch != want {
-			t.Errorf("level %d stores %+v", level, r)
-		}
+	cmds := trackerWith(c, reportOf("b", status)).Pending(c.Snapshot(), c.Now, false)
+	if r := cmds[0].(state.ReportPoolVolumes).Reports[0]; !r.Foreign || !r.Status.Mismatch {
+		t.Errorf("stored %+v", r)
 	}
 }
 

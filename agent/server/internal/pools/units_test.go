@@ -8,44 +8,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func oldAgent(n *state.Node) { n.Level = 4 }
-
-func TestOldAgentThatSeparatesAUnitIsReported(t *testing.T) {
-	for _, level := range []int{4, 5} {
-		for _, old := range []string{"a", "b"} {
-			w := newWorldAt(t, level, "a", "b")
-			w.run("db", twoVolumes)
-			w.run("single", strings.ReplaceAll(singleton, "pg", "alone"))
-			w.join(old, oldAgent)
-			w.contains(w.health(), "wal: volume is not copied at one instant", "agent on node "+old)
-			if got := w.health(); strings.Contains(got, "alone") {
-				t.Errorf("health reports a single volume: %s", got)
-			}
-
-			w.join(old)
-			if got := w.health(); got != "" {
-				t.Errorf("health reports %q after the upgrade", got)
-			}
-		}
-	}
-}
-
-func TestFailoverPrefersReplicasOfOneInstant(t *testing.T) {
-	for old, want := range map[string]string{"b": "db0@c", "c": "db0@b"} {
-		for _, manual := range []bool{false, true} {
-			w := newWorld(t, "a", "b", "c")
-			w.join(old, oldAgent)
-			w.run("db", strings.ReplaceAll(twoVolumes, "replicas = 1", "replicas = 2"))
-			w.kill("a")
-			if manual {
-				w.must(state.FailoverVolume{Name: "pg", Time: w.now})
-			}
-			w.wait(time.Minute)
-			w.contains(w.describe(), want)
-		}
-	}
-}
-
 func TestWaitingServiceDoesNotTakeTheVolumeOfASingleton(t *testing.T) {
 	const writer = `volume "pg" { source = "pg" }`
 	for _, other := range []string{writer, "singleton = true;" + writer} {

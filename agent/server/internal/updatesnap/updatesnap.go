@@ -278,12 +278,9 @@ func checkSource(snap *state.Snapshot, v *state.Volume) error {
 
 // explain words the error of a request for the user of the job.
 func explain(err error, n *state.Node) error {
-	var refusal *api.Error
-	switch {
-	case errors.Is(err, api.ErrUnreachable), !errors.As(err, &refusal):
+	refusal, responded := errors.AsType[*api.Error](err)
+	if !responded || errors.Is(err, api.ErrUnreachable) {
 		return fmt.Errorf("node %s %w", n.Name, errNoResponse)
-	case refusal.Code == api.CodeInvalid, refusal.Code == api.CodeNoRoute: // it does not know the action
-		return fmt.Errorf("the agent of node %s is too old for this, so upgrade it", n.Name)
 	}
 	return fmt.Errorf("node %s: %s", n.Name, refusal.Message)
 }

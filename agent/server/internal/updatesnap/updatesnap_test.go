@@ -11,7 +11,6 @@ import (
 
 func TestErrorsOfNodesAreExplained(t *testing.T) {
 	for want, err := range map[string]error{
-		"too old":         api.NewError(api.CodeInvalid, "", `unknown action "update"`),
 		"did not respond": context.DeadlineExceeded,
 		"n1: no space":    api.NewError(api.CodeConflict, "", "no space"),
 	} {
