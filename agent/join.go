@@ -202,9 +202,6 @@ func (j *joiner) enroll(ctx context.Context, addr string) error {
 	if err != nil {
 		return classifyJoinError(err)
 	}
-	if err := node.SaveJoinRoutes(j.a.cfg.DataDir, j.routes); err != nil {
-		return fmt.Errorf("save the machine's routes: %w", err)
-	}
 	applyKeys(j.m, got)
 	return nil
 }

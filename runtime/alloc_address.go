@@ -29,8 +29,8 @@ func (r *record) keepHostIPs(row *state.Alloc) *state.Alloc {
 	return row
 }
 
-// MovePorts moves the ports of allocations to the addresses of n, or leaves them where they are if n is nil. The
-// servers must have moved them already, because other nodes isolate a port only at the address that the servers know.
+// MovePorts moves the ports of allocations to the addresses of n. The servers must have moved them already, because
+// other nodes isolate a port only at the address that the servers know.
 func (r *Runner) MovePorts(n *state.Node) {
 	if r.registered.Swap(n) == n {
 		return

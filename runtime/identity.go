@@ -318,7 +318,7 @@ func (t *task) renew(ctx context.Context, w *state.WorkloadIdentity) error {
 	case state.ChangeRestart: // within the disruption budget, but before the old token expires
 		until := t.a.timerNow().Add(min(time.Until(restartBy), w.TTL))
 		request := restartRequest{Until: until.UnixNano(), Reason: subject + " changed"}
-		if old.JWT == "" || !t.a.r.budgeted() {
+		if old.JWT == "" {
 			request.Until = 0
 		}
 		err = t.a.saveOrFail(ctx, t.change(func(tr *taskRecord) {

@@ -38,7 +38,7 @@ func (s *signer) sign(context.Context, string, string, string) (string, error) {
 func withIdentity(t *testing.T, w state.WorkloadIdentity, test func(*testing.T, *harness, *signer, runtime.Assigned)) {
 	simtime.Test(t, func(t *testing.T) {
 		h, s := newHarness(t), &signer{}
-		h.configure = func(c *runtime.Config) { c.SignIdentity, c.Budgeted = s.sign, func() bool { return true } }
+		h.configure = func(c *runtime.Config) { c.SignIdentity = s.sign }
 		h.open()
 		defer func() { h.stopRunner() }()
 		app := task("app", nil)

@@ -106,20 +106,17 @@ func TestDownloadCountsOnlyTowardMaxRunDuration(t *testing.T) {
 }
 
 func TestPreparationReportsDownload(t *testing.T) {
-	for _, allowed := range []bool{true, false} {
-		withSlowRegistry(t, func(t *testing.T, h *harness, s *slowRegistry) {
-			as := service(task("a", conf{"image": "app:1"}))
-			h.runner.Prepare([]runtime.PrepareOrder{{Assigned: as, WithDownloads: allowed}})
-			h.sleep(time.Minute)
-			if got := h.runner.Prepared()[allocID]; strings.HasSuffix(got.Download, "of 600 MB") != allowed {
-				t.Errorf("allowed = %t: %+v", allowed, got)
-			}
+	withSlowRegistry(t, func(t *testing.T, h *harness, s *slowRegistry) {
+		h.runner.Prepare([]runtime.PrepareOrder{{Assigned: service(task("a", conf{"image": "app:1"}))}})
+		h.sleep(time.Minute)
+		if got := h.runner.Prepared()[allocID]; !strings.HasSuffix(got.Download, "of 600 MB") {
+			t.Errorf("during the download: %+v", got)
+		}
 
-			s.stalled.Store(true)
-			h.sleep(30 * time.Second)
-			if got := h.runner.Prepared(); len(got) > 0 {
-				t.Errorf("after a stall: %+v", got)
-			}
-		})
-	}
+		s.stalled.Store(true)
+		h.sleep(30 * time.Second)
+		if got := h.runner.Prepared(); len(got) > 0 {
+			t.Errorf("after a stall: %+v", got)
+		}
+	})
 }

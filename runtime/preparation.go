@@ -26,8 +26,6 @@ const (
 type PrepareOrder struct {
 	Assigned
 	Status state.PreparationStatus // as the servers have stored it
-	// WithDownloads is set if the cluster's feature level allows state.PreparationStatus.Download.
-	WithDownloads bool
 }
 
 // preparation is the work on a PrepareOrder. It exists only in memory. Runner.mu guards all fields but a.
@@ -36,7 +34,6 @@ type preparation struct {
 	cancel func() // nil until the work has started
 
 	status, stored state.PreparationStatus
-	withDownloads  bool
 	downloads      map[string]string // those that advance, by task
 }
 
@@ -58,7 +55,7 @@ func (r *Runner) Prepare(orders []PrepareOrder) {
 			p = newPreparation(r, o)
 			r.wake()
 		}
-		next[p.a.id], p.stored, p.withDownloads = p, o.Status, o.WithDownloads
+		next[p.a.id], p.stored = p, o.Status
 		if p.status != p.stored {
 			r.signalReport()
 		}
@@ -169,7 +166,7 @@ func (p *preparation) reportDownload(task string, r downloadReport) {
 	}
 
 	p.status.Download = ""
-	if len(p.downloads) > 0 && p.withDownloads {
+	if len(p.downloads) > 0 {
 		p.status.Download = slices.Min(slices.Collect(maps.Values(p.downloads)))
 	}
 	if p.status != p.stored {

@@ -19,12 +19,11 @@ type fakeProbes struct {
 	delay   atomic.Int64 // how long a probe takes to return
 }
 
-// withProbes runs a test on a node that has probes and a leader that grants restarts.
+// withProbes runs a test on a node that has probes.
 func withProbes(t *testing.T, test func(t *testing.T, h *harness, p *fakeProbes)) {
 	withHarness(t, func(t *testing.T, h *harness) {
 		p := &fakeProbes{}
 		h.configure = func(cfg *runtime.Config) {
-			cfg.Budgeted = func() bool { return true }
 			cfg.Probe = func(runtime.StepInput, state.GroupCheck) runtime.Probe { return p.probe }
 		}
 		h.reopen()

@@ -62,9 +62,6 @@ func (r *Runner) Restart(ctx context.Context, allocID, task string, o RestartOpt
 	return nil
 }
 
-// budgeted reports whether restarts must wait for the leader's grant.
-func (r *Runner) budgeted() bool { return r.cfg.Budgeted != nil && r.cfg.Budgeted() }
-
 func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) error {
 	tasks, err := a.activeTasks(name)
 	if err != nil {
@@ -80,7 +77,7 @@ func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) erro
 		return err
 	}
 
-	queue := o.Queue > 0 && a.r.budgeted()
+	queue := o.Queue > 0
 	a.saveBestEffort(func(rec *record) {
 		for _, t := range tasks {
 			rec.setTask(t.name, func(tr *taskRecord) {

@@ -25,7 +25,7 @@ type restartDecision struct {
 }
 
 // decideRestart decides whether a task that exited is restarted. It is deterministic, because the jitter derives from
-// the task ID and the run. The prefix "restarting in " must stay: cause.OfRestart matches it below level 5.
+// the task ID and the run.
 func decideRestart(p state.RestartPolicy, w restartWindow, now time.Time, id TaskID, run int) restartDecision {
 	since := time.Unix(0, w.Since)
 	if w.Since == 0 || now.Before(since) || now.Sub(since) >= p.Interval { // Before: the clock was set back

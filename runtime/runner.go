@@ -89,9 +89,6 @@ type Config struct {
 	SignIdentity func(ctx context.Context, allocID, task, name string) (token string, err error)
 	// TaskAPI gives each task the socket secrets/api.sock. The caller must serve Runner.TaskListener.
 	TaskAPI bool
-	// Budgeted reports whether the leader grants restarts within a disruption budget; nil means that it does not, and
-	// that tasks restart without waiting.
-	Budgeted func() bool
 	// Linger returns how long a deregistered allocation can still receive traffic, until all nodes know of the change.
 	// Its tasks get their kill signal after that time. nil means no delay.
 	Linger func() time.Duration

@@ -12,7 +12,7 @@ import (
 )
 
 // TestPullSecretOfEarlierVersionStays tests a task that version 0.5.0 has started with the files of a secret that only
-// its auth block uses. That version restarts the task if the files or their digests have changed.
+// its auth block uses. They stay until the task restarts.
 func TestPullSecretOfEarlierVersionStays(t *testing.T) {
 	withStartInputs(t, func(t *testing.T, h *harness, _ *startInputs) {
 		as := withSecretBlock(plainSecret, conf{"image": "app", "auth": conf{"password": "${secret.s.key}"}})

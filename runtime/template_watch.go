@@ -222,7 +222,7 @@ func (w *templateWatcher) plan(ctx context.Context, r *renderer, i int, u *templ
 	case inProgress:
 		u.texts[i] = out.Text
 	case r.onlyForPulls(i) && r.readable(i):
-		out.Digest = u.digests[i] // after a rollback, version 0.5.0 would restart a task whose file has changed
+		out.Digest = u.digests[i] // a task that version 0.5.0 has started keeps its file until it restarts
 	case !r.affectsTask(i, out.Text):
 		if err := r.write(i, out.Text); err != nil {
 			return err
@@ -266,7 +266,7 @@ func (w *templateWatcher) mayApply(i int, tpl *state.Template, out rendering, u 
 	if !w.debounceElapsed(i, tpl, out) {
 		return false
 	}
-	if tpl.ChangeMode == state.ChangeRestart && !u.granted && w.t.a.r.budgeted() {
+	if tpl.ChangeMode == state.ChangeRestart && !u.granted {
 		u.waiting = append(u.waiting, tpl.DestPath)
 		w.dueBy(time.Now().Add(budgetRecheck))
 		return false
@@ -361,8 +361,7 @@ func splayOf(spec *state.Task, changed []int) time.Duration {
 	return rand.N(splay)
 }
 
-// restartReason names the changed templates and reports whether one of them restarts the task. The suffix " changed"
-// must stay: cause.OfRestart matches it below level 5.
+// restartReason names the changed templates and reports whether one of them restarts the task.
 func restartReason(spec *state.Task, changed []int) (reason string, restarts bool) {
 	var names []string
 	for _, i := range changed {

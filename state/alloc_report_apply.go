@@ -51,19 +51,6 @@ type AllocReport struct {
 	Health      Health               `json:",omitempty"` // HealthUnsaid means unchanged; from level 3 on
 }
 
-// Calm reports whether the allocation is starting or running normally, so that the report requires no action.
-func (r *AllocReport) Calm() bool {
-	if r.Status != ClientPending && r.Status != ClientRunning || r.Health == HealthUnhealthy {
-		return false
-	}
-	for _, t := range r.Tasks {
-		if t.Failed || t.Restarting || t.State != TaskPending && t.State != TaskRunning {
-			return false
-		}
-	}
-	return true
-}
-
 // ReportResult is the result of Report.
 type ReportResult struct {
 	Applied int // allocations whose row changed

@@ -69,9 +69,6 @@ const (
 	// ConditionHostNetworkLost means that allocations have ports in a host network, which is the subject, in which
 	// their node no longer has an address.
 	ConditionHostNetworkLost ConditionCode = "HostNetworkLost"
-	// ConditionPortsNotMoved means that allocations have ports at a former address of their node, because the cluster's
-	// feature level is too low for them to follow.
-	ConditionPortsNotMoved ConditionCode = "PortsNotMoved"
 	// ConditionRequestsLimited means that an agent refuses requests beyond a share. The subject is the client's
 	// namespace, if it has one.
 	ConditionRequestsLimited ConditionCode = "RequestsLimited"

@@ -196,7 +196,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		MovePorts: c.runner.MovePorts,
 	})
 	c.describeDisk(c.node)
-	c.volumes.cluster = c.generationAndLevel
+	c.volumes.generation = c.restoreGeneration
 	c.logForwarder = c.newLogForwarder()
 	c.registerGauges(cfg.Metrics)
 	return c, nil

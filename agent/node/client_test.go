@@ -3,7 +3,6 @@ package node
 import (
 	"testing"
 
-	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,32 +36,6 @@ func TestSameFingerprint(t *testing.T) {
 		}
 		if sameFingerprint(b, a) != tc.same || a.Attributes["unique.storage.bytesfree"] != "1" {
 			t.Errorf("%s: the comparison is not symmetric or modified its arguments", tc.name)
-		}
-	}
-}
-
-// TestCanBatch checks that a report is delayed only if it requires no action from the servers.
-func TestCanBatch(t *testing.T) {
-	report := func(status, task string, failed bool) state.AllocReport {
-		return state.AllocReport{Status: status,
-			Tasks: map[string]state.TaskState{"a": {State: state.TaskRunning}, "b": {State: task, Failed: failed}}}
-	}
-	for _, c := range []struct {
-		updates []state.AllocReport
-		want    bool
-	}{
-		{want: true},
-		{[]state.AllocReport{report(state.ClientRunning, state.TaskRunning, false),
-			report(state.ClientPending, state.TaskPending, false)}, true},
-		{[]state.AllocReport{report(state.ClientRunning, state.TaskRunning, false),
-			report(state.ClientComplete, state.TaskDead, false)}, false},
-		{[]state.AllocReport{report(state.ClientFailed, state.TaskDead, true)}, false},
-		{[]state.AllocReport{report(state.ClientRunning, state.TaskDead, false)}, false},
-		{[]state.AllocReport{report(state.ClientRunning, state.TaskRunning, true)}, false},
-		{make([]state.AllocReport, runtime.MaxReport), false},
-	} {
-		if got := canBatch(c.updates); got != c.want {
-			t.Errorf("%+v: %t", c.updates, got)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -23,7 +22,6 @@ func (c *Client) withConditions() *state.Node {
 func (c *Client) reportConditions(ctx context.Context) error {
 	for pause.Aligned(ctx, c.Period()) == nil {
 		c.observeHostNetworks(ctx)
-		condition.Observe(ctx, state.ConditionPortsNotMoved, "", c.checkPortsMoved())
 
 		c.Link.mu.Lock()
 		registered, uncertain := c.registered, c.uncertain

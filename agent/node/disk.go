@@ -1,7 +1,6 @@
 package node
 
 import (
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
@@ -15,7 +14,6 @@ func (c *Client) diskConfig() *diskspace.Config {
 		c.diskChanged.Store(true)
 		c.LookAgain()
 	}
-	cfg.ListsAllocs = func() bool { return c.clusterLevel() >= feature.NodeDisk }
 	if ctr, ok := c.drivers["containerd"].(*containerd.Driver); ok {
 		cfg.ImageDir = ctr.ImageDir
 	}
@@ -30,14 +28,4 @@ func (c *Client) describeDisk(node *state.Node) {
 	if mb, ok := c.runner.DiskCapacityMB(); ok {
 		node.Resources.DiskMB = mb
 	}
-	if c.clusterLevel() >= feature.NodeDisk {
-		return
-	}
-
-	// An older leader stops allocations whose reservations exceed the capacity.
-	reserved := 0
-	for _, a := range c.runner.Assigned() {
-		reserved += a.Resources.DiskMB
-	}
-	node.Resources.DiskMB = max(node.Resources.DiskMB, reserved)
 }

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
@@ -12,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestOlderLeaderSeesNoDiskOverflow(t *testing.T) {
+func TestDiskCapacityIgnoresReservations(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cfg := runtime.DefaultConfig()
 		cfg.NodeID, cfg.Dir, cfg.NoSync = "n", t.TempDir(), true
@@ -36,12 +35,10 @@ func TestOlderLeaderSeesNoDiskOverflow(t *testing.T) {
 		}}})
 		synctest.Wait()
 
-		for level, want := range map[int]int{feature.NodeDisk - 1: 300, feature.NodeDisk: 100} {
-			c, node := &Client{Link: &Link{level: level}, runner: r}, &state.Node{}
-			c.describeDisk(node)
-			if node.Resources.DiskMB != want {
-				t.Errorf("level %d: got %d MiB, want %d", level, node.Resources.DiskMB, want)
-			}
+		c, node := &Client{Link: &Link{}, runner: r}, &state.Node{}
+		c.describeDisk(node)
+		if node.Resources.DiskMB != 100 {
+			t.Errorf("got %d MiB, want 100", node.Resources.DiskMB)
 		}
 	})
 }

@@ -89,7 +89,7 @@ func (c *Client) RestrictsForwarding() bool {
 
 // DNSDomain returns the domain for which the node's DNS server answers, or "" if the node has none.
 func (c *Client) DNSDomain() string {
-	if !c.hasDNS() {
+	if c.edge == nil {
 		return ""
 	}
 	return edge.Domain

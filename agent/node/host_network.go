@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/host/addrwatch"
 	"github.com/drover-io/drover/state"
@@ -95,24 +94,6 @@ func (c *Client) observeHostNetworks(ctx context.Context) {
 		}
 		condition.Observe(ctx, state.ConditionHostNetworkLost, name, err)
 	}
-}
-
-// checkPortsMoved returns an error if the cluster's level keeps ports at a former address. Its text explains itself,
-// because servers of that level do not know the condition.
-func (c *Client) checkPortsMoved() error {
-	if level := c.clusterLevel(); level == 0 || level >= feature.MovingPorts {
-		return nil
-	}
-
-	for _, a := range c.runner.Assigned() {
-		for i, p := range a.WithAddressesOf(c.current(), a.Group).Ports {
-			if former := a.Ports[i].HostIP; p.HostIP != former {
-				return fmt.Errorf("ports stay at %s instead of %s until the cluster has feature level %d",
-					former, p.HostIP, feature.MovingPorts)
-			}
-		}
-	}
-	return nil
 }
 
 // networkAddresses chooses the node's address in each host network. It belongs to the goroutine that fingerprints.

@@ -88,25 +88,6 @@ func TestHostNetworkLost(t *testing.T) {
 	})
 }
 
-func TestPortsStayBelowLevel6(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
-		r, node := runnerWithPort(t), &state.Node{HostNetworks: map[string]string{"vpn": "172.16.0.2"}}
-		link := &Link{runner: r, registered: node, cfg: LinkConfig{MovePorts: r.MovePorts}}
-		c := &Client{Link: link, runner: r, node: node}
-
-		for i, want := range []string{"172.16.0.1", "172.16.0.2"} {
-			level := 5 + i
-			link.setLevel(level)
-			time.Sleep(time.Minute)
-
-			got, err := r.Assigned()[0].Ports[0].HostIP, c.checkPortsMoved()
-			if got != want || (err != nil) != (level == 5) {
-				t.Errorf("level %d: the port is at %s, want %s; condition: %v", level, got, want, err)
-			}
-		}
-	})
-}
-
 // runnerWithPort returns a runner with a port at 172.16.0.1 in the host network "vpn".
 func runnerWithPort(t *testing.T) *runtime.Runner {
 	cfg := runtime.DefaultConfig()

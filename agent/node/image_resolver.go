@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/task/taskconfig"
@@ -208,10 +207,6 @@ func answerFor(err error) api.ImageAnswer {
 
 // readRegistryLogin implements runtime.Config.RegistryLogin.
 func (c *Client) readRegistryLogin(ctx context.Context, a *state.Alloc, host string) (user, secret string, err error) {
-	if level := c.ClusterLevel(); level != 0 && level < feature.RegistryLogins {
-		return "", "", nil
-	}
-
 	req := &api.NodeLoginRequest{NodeID: c.cfg.NodeID, AllocID: a.ID, Host: host}
 	err = c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		login, err := peer.NodeRegistryLogin(ctx, req)

@@ -20,7 +20,7 @@ func (c *Client) openImages() *images.Manager {
 			Site:      c.cfg.Site,
 			ClusterID: c.agent.ClusterID,
 			Boot:      c.agent.Boot,
-			Level:     func() int { return c.clusterLevel() }, // c.Link is not set yet
+			HasPolled: func() bool { return c.hasPolled() }, // c.Link is not set yet
 			Node:      c.current,
 			Peers:     c.peers,
 			Logger:    c.cfg.Logger.Named("images"),

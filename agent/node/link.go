@@ -23,14 +23,10 @@ const (
 	// retryMin and retryMax limit the backoff when no server is reachable.
 	retryMin = 200 * time.Millisecond
 	retryMax = 3 * time.Second
-	// maxBatchDelay limits how long a report may be delayed, regardless of what a server requests.
-	maxBatchDelay = 10 * time.Second
 	// minLeasePeriod is how often a node in a small cluster renews its lease. overduePeriods is the number of missed
 	// periods after which the node is overdue.
 	minLeasePeriod = time.Second
 	overduePeriods = 3
-	// batchCheckInterval is how often a delayed report checks whether the servers still request the delay.
-	batchCheckInterval = time.Second
 )
 
 // ErrSuperseded means that the leader has refused the node, because its data directory is an outdated copy.
@@ -124,13 +120,11 @@ type Link struct {
 type session struct {
 	generation uint64 // generation of the node's registration
 	period     time.Duration
-	batchDelay time.Duration // how long routine reports may be delayed for batching
-	index      uint64        // newest index that this process has applied
-	restore    uint64        // restore generation of index
-	epoch      string        // cluster epoch of index
-	level      int           // the cluster's feature level at registration
-	ineligible bool          // the node is not eligible for scheduling
-	first      bool          // no poll has succeeded since startup, so the leader must serve the next
+	index      uint64 // newest index that this process has applied
+	restore    uint64 // restore generation of index
+	epoch      string // cluster epoch of index
+	ineligible bool   // the node is not eligible for scheduling
+	first      bool   // no poll has succeeded since startup, so the leader must serve the next
 }
 
 // leaderHint identifies the leader according to the last poll response.
@@ -265,8 +259,9 @@ func (l *Link) register(ctx context.Context) error {
 	l.roster.Recheck()
 	l.session.generation = resp.Generation
 	l.session.period = resp.LeasePeriod
-	l.session.level = resp.Level
-	l.movePorts(resp.Level)
+	if l.cfg.MovePorts != nil {
+		l.cfg.MovePorts(l.registered)
+	}
 	if resp.RestoreGeneration == l.session.restore {
 		// Accept only responses from a state that includes this registration.
 		l.session.index = max(l.session.index, resp.Index)
@@ -278,11 +273,18 @@ func (l *Link) register(ctx context.Context) error {
 	return nil
 }
 
-// generationAndLevel returns the cluster's restore generation and feature level as of the last poll.
-func (l *Link) generationAndLevel() (uint64, int) {
+// restoreGeneration returns the cluster's restore generation as of the last poll.
+func (l *Link) restoreGeneration() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.session.restore, l.level
+	return l.session.restore
+}
+
+// hasPolled reports whether a server has answered a poll since the agent started.
+func (l *Link) hasPolled() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.session.first
 }
 
 // clusterLevel returns the cluster's feature level as of the last poll.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -85,7 +84,7 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 			l.holdUntil.Format(time.RFC3339))
 	}
 	l.leader = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}
-	l.setLevel(resp.Level)
+	l.level = resp.Level
 	l.keyring = max(l.keyring, resp.Keyring)
 	l.removals, l.sites = resp.Removals, resp.Sites
 	l.logs = logSettings{retain: !resp.LogRetentionOff, destination: resp.LogDestination}
@@ -100,10 +99,9 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 	if resp.LeasePeriod > 0 {
 		l.session.period = resp.LeasePeriod
 	}
-	l.session.batchDelay = min(resp.Gather, maxBatchDelay)
 	if resp.Later { // the server has changes but is too busy to send them yet
 		l.lastPoll = time.Now()
-		return !l.needsReregister(resp.Level), nil
+		return true, nil
 	}
 	if err := l.roster.Hear(req, resp, time.Now()); errors.Is(err, api.ErrRoster) {
 		l.log.Warn("allocation list is out of sync; requesting a full check", "reason", err)
@@ -124,34 +122,13 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 	if len(orders.Run) > 0 || len(orders.Stop) > 0 || len(orders.Gone) > 0 {
 		l.runner.Obey(orders)
 	}
-	l.prepare(resp.Prepare, resp.Level)
+	l.prepare(resp.Prepare)
 	l.lastPoll = time.Now()
 	for _, id := range orders.Gone {
 		delete(l.assigned, id)
 	}
 	l.saveApplied(resp.Index, resp.RestoreGeneration)
-	return !resp.Register && !l.needsReregister(resp.Level), nil
-}
-
-// setLevel records the cluster's feature level. If it has risen, every allocation is reported again, because the leader
-// dropped the fields that the old level could not store. The caller must hold l.mu.
-func (l *Link) setLevel(level int) {
-	if level > max(l.level, l.session.level) {
-		l.runner.ReportAll()
-	}
-	l.level = level
-	l.movePorts(level)
-}
-
-// movePorts lets ports follow the registered addresses if they do so on the servers. The caller must hold l.mu.
-func (l *Link) movePorts(level int) {
-	switch {
-	case l.cfg.MovePorts == nil:
-	case level >= feature.MovingPorts:
-		l.cfg.MovePorts(l.registered)
-	default:
-		l.cfg.MovePorts(nil)
-	}
+	return !resp.Register, nil
 }
 
 // saveApplied persists the position of the applied state. A failure, such as a full disk, does not stop polling: the
@@ -185,14 +162,6 @@ func (l *Link) checkFresh(resp *api.PollResponse) (registered bool, err error) {
 				resp.ClusterID)
 	}
 	return true, nil
-}
-
-// needsReregister reports whether the feature level has risen since the node registered, such that the cluster can now
-// store more of the fingerprint or assign a pod subnet.
-func (l *Link) needsReregister(level int) bool {
-	getsSubnet := l.cfg.Given != nil && l.session.level < feature.PodSubnets && level >= feature.PodSubnets
-	return l.registered != nil && level > l.session.level && (getsSubnet ||
-		l.registered.AtLevel(l.session.level) != l.registered)
 }
 
 // buildOrders joins the allocations in a response with their jobs, and adds the cached allocations that it lists by ID.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -16,7 +15,7 @@ type preparer interface {
 var _ preparer = (*runtime.Runner)(nil)
 
 // prepare passes the node's preparations to the runner.
-func (l *Link) prepare(all []api.PrepareOrder, level int) {
+func (l *Link) prepare(all []api.PrepareOrder) {
 	p, ok := l.runner.(preparer)
 	if !ok {
 		return
@@ -25,9 +24,7 @@ func (l *Link) prepare(all []api.PrepareOrder, level int) {
 	var orders []runtime.PrepareOrder
 	for _, o := range all {
 		as := runtime.Assigned{Alloc: o.Alloc, Job: o.Job, Volumes: o.Volumes, Images: o.Images}
-		orders = append(orders, runtime.PrepareOrder{
-			Assigned: as, Status: o.Status, WithDownloads: level >= feature.PullProgress,
-		})
+		orders = append(orders, runtime.PrepareOrder{Assigned: as, Status: o.Status})
 	}
 	p.Prepare(orders)
 }

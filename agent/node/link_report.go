@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,9 +20,6 @@ func (l *Link) reportLoop(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-l.runner.Reports():
-		}
-		if err := l.waitForBatch(ctx); err != nil {
-			return err
 		}
 		for {
 			err := l.report(ctx)
@@ -45,38 +40,6 @@ func (l *Link) reportLoop(ctx context.Context) error {
 			}
 		}
 	}
-}
-
-// waitForBatch delays a report for as long as the servers request, provided that canBatch holds. Servers of older
-// versions request a delay while they place many allocations.
-func (l *Link) waitForBatch(ctx context.Context) error {
-	for start := time.Now(); ; {
-		l.mu.Lock()
-		left := l.session.batchDelay - time.Since(start)
-		l.mu.Unlock()
-		if left <= 0 {
-			return nil
-		}
-		if _, allocs := l.runner.TakeReport(); !canBatch(allocs) {
-			return nil
-		}
-		timer := time.NewTimer(min(left, batchCheckInterval))
-		select {
-		case <-ctx.Done():
-		case <-l.runner.Reports():
-		case <-timer.C: // the servers may have withdrawn the delay
-		}
-		timer.Stop()
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-	}
-}
-
-// canBatch reports whether a report has space for more updates and requires no action from the servers.
-func canBatch(updates []state.AllocReport) bool {
-	return len(updates) < runtime.MaxReport && !slices.ContainsFunc(updates,
-		func(r state.AllocReport) bool { return !r.Calm() })
 }
 
 func (l *Link) report(ctx context.Context) error {

@@ -11,7 +11,6 @@ import (
 	"github.com/drover-io/drover/agent/node/internal/logsend"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
@@ -91,7 +90,7 @@ type copiedLogs struct {
 // TaskLogs lists nothing unless the servers keep copies.
 func (l copiedLogs) TaskLogs() []tasklog.Info {
 	l.link.mu.Lock()
-	retain := l.link.logs.retain && l.link.level >= feature.LogSettings
+	retain := l.link.logs.retain
 	l.link.mu.Unlock()
 
 	if !retain {

@@ -41,8 +41,6 @@ const (
 	saveWaitPerByte = 10 * time.Microsecond
 	// deadNodeInterval is how often gossip is checked for dead nodes while no server is reachable.
 	deadNodeInterval = time.Second
-	// unsupportedRetry is the retry delay for servers that do not support the request yet.
-	unsupportedRetry = 30 * time.Second
 )
 
 // TableConfig configures a Table.
@@ -160,10 +158,6 @@ func (t *Table) Run(ctx context.Context) error {
 	backoff := pause.Backoff{Initial: retryMin, Max: deadNodeInterval}
 	return backoff.Poll(ctx, t.poll, func(err error, wait time.Duration) (time.Duration, error) {
 		t.dropDeadNodes(ctx)
-		if refused := new(api.Error); errors.As(err, &refused) && refused.Code == api.CodeNoRoute {
-			wait = unsupportedRetry // the server runs an older version
-			backoff.SkipToMax()
-		}
 		t.cfg.Logger.Debug("service table poll failed", "error", err, "retry_in", wait)
 		return wait, nil
 	})

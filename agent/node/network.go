@@ -3,15 +3,12 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/node/internal/netsync"
-	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
@@ -85,9 +82,6 @@ func (c *Client) AccessLog() (*os.File, error) {
 	return os.Open(filepath.Join(c.cfg.DataDir, netsync.AccessLog))
 }
 
-// hasDNS reports whether this node provides DNS service discovery to its tasks.
-func (c *Client) hasDNS() bool { return c.edge != nil && c.clusterLevel() >= feature.PodSubnets }
-
 // NamesProblem returns why DNS resolution fails on this node, or "" if it works or is not needed.
 func (c *Client) NamesProblem() string {
 	if c.edge == nil {
@@ -119,20 +113,4 @@ func RoutesToAvoid(cfg config.Network) ([]site.Route, error) {
 		return nil, nil
 	}
 	return network.ForeignRoutes(cfg.Transport == config.TransportRouted, limit)
-}
-
-// joinRoutesFile holds the result of RoutesToAvoid with which the machine has joined.
-const joinRoutesFile = "join-routes.json"
-
-// SaveJoinRoutes records the routes for the release 0.6.0, which after a rollback accepts only those wider routes.
-func SaveJoinRoutes(dataDir string, routes []site.Route) error {
-	if len(routes) == 0 {
-		return nil
-	}
-
-	data, err := json.Marshal(routes)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(dataDir, joinRoutesFile), data, atomicfile.Options{Sync: true})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/drover-io/drover/agent/node/internal/poolvol"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -43,7 +42,7 @@ func (c *Client) openPool(ctx context.Context) (err error) {
 }
 
 func (c *Client) poolSession() (poolvol.Session, bool) {
-	if c.clusterLevel() < feature.PoolVolumes || c.pollCtx.Err() != nil {
+	if !c.hasPolled() || c.pollCtx.Err() != nil {
 		return poolvol.Session{}, false
 	}
 	_, leader := c.Leader()

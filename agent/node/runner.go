@@ -33,7 +33,6 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Variables = c.readVariables
 	cfg.RegistryLogin = c.readRegistryLogin
 	cfg.SignIdentity = c.signIdentity
-	cfg.Budgeted = c.budgeted
 	cfg.BeforeRemove = c.drainLogs
 	cfg.Watchdog, cfg.RenewLeases = c.watchdog, c.renewSingletons
 	cfg.ConfineTemplates = c.cfg.ConfineTemplates
@@ -97,7 +96,7 @@ func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 	} else if c.cfg.Simulated != nil && in.Alloc.Slot > 0 {
 		steps = append(steps, c.simulatedPodStep(in.Alloc))
 	}
-	if c.hasDNS() {
+	if c.edge != nil {
 		steps = append(steps, c.edge.Steps(in)...)
 	}
 	return steps
@@ -110,7 +109,7 @@ func (c *Client) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	} else if c.cfg.Simulated != nil {
 		c.completeSimulatedPod(in, spec)
 	}
-	if c.hasDNS() {
+	if c.edge != nil {
 		c.edge.Complete(in, spec)
 	}
 }

@@ -6,18 +6,10 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
-
-// budgeted reports whether restarts must wait for the leader's grant. It returns true while the feature level is
-// unknown.
-func (c *Client) budgeted() bool {
-	level := c.clusterLevel()
-	return level == 0 || level >= feature.RestartBudget
-}
 
 // readVariables fetches the variables that a task reads from the servers.
 func (c *Client) readVariables(
@@ -44,9 +36,6 @@ func (c *Client) readVariables(
 			Path: v.Path, Namespace: v.Namespace, Items: v.Items, Index: v.ModifyIndex,
 			Version: v.Version, CreateIndex: v.CreateIndex, CreateTime: v.CreateTime, ModifyTime: v.ModifyTime,
 			Awaited: resp.Awaited[v.Path],
-		}
-		if version != 0 && v.Version != version {
-			return nil, fmt.Errorf("the server must be upgraded to read an earlier version: %w", runtime.ErrUnavailable)
 		}
 	}
 	return all, nil

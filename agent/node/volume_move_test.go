@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 )
 
@@ -28,7 +27,7 @@ func TestSentDirectoryWaitsForTheLeaderAfterARestore(t *testing.T) {
 	generation := uint64(0)
 	v := openVolumes(t.TempDir(), nil, hclog.NewNullLogger(), func(string) string { return "" })
 	v.inUse = func() []string { return nil }
-	v.cluster = func() (uint64, int) { return generation, state.MaxLevel }
+	v.generation = func() uint64 { return generation }
 	if _, err := v.store.Make("shop/db", "dir", "", volumes.Owner{}); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -50,10 +49,10 @@ type volumeManager struct {
 	inUse func() []string
 	// changed is called when the set of named volumes may have changed.
 	changed func()
-	// cluster returns the cluster's restore generation and feature level, as of the last poll.
-	cluster func() (generation uint64, level int)
-	ctx     context.Context
-	cancel  context.CancelFunc
+	// generation returns the cluster's restore generation, as of the last poll.
+	generation func() uint64
+	ctx        context.Context
+	cancel     context.CancelFunc
 
 	mu  sync.Mutex
 	ops map[string]*volumeOp // by opKey
@@ -77,7 +76,7 @@ type volumeOp struct {
 func openVolumes(dir string, p *peers.Peers, log hclog.Logger, namedPath func(string) string) *volumeManager {
 	v := &volumeManager{
 		store: volumes.Open(dir), peers: p, log: log.Named("volumes"), namedPath: namedPath,
-		ops: map[string]*volumeOp{}, changed: func() {}, cluster: func() (uint64, int) { return 0, 0 },
+		ops: map[string]*volumeOp{}, changed: func() {}, generation: func() uint64 { return 0 },
 	}
 	v.trash = openTrash(v.store, namedPath, v.log)
 	v.ctx, v.cancel = context.WithCancel(context.Background())
@@ -102,8 +101,7 @@ func (v *volumeManager) SendVolume(ctx context.Context, dir string, w io.Writer)
 		}
 	}
 
-	generation, _ := v.cluster()
-	if err := v.store.MarkSent(dir, generation); err != nil { // a volume must be able to leave a failing disk
+	if err := v.store.MarkSent(dir, v.generation()); err != nil { // a volume must be able to leave a failing disk
 		v.log.Warn("cannot mark a volume's directory as sent", "dir", dir, "error", err)
 	}
 
@@ -150,9 +148,7 @@ func (v *volumeManager) useDir(key string) error {
 		return nil
 	}
 
-	generation, level := v.cluster()
-	leaderConfirms := level == 0 || level >= feature.VolumeDirChecks // 0 until the first poll
-	if sentIn != generation && leaderConfirms {
+	if sentIn != v.generation() {
 		return errors.New("it may have been moved to another node before the cluster was restored; see `drover health`")
 	}
 	return v.store.UnmarkSent(dir)

@@ -47,11 +47,6 @@ func networkKinds() []Kind {
 			Advice:  "Ports in that network are unreachable. Restore the interface, or drain the node.",
 		},
 		{
-			Code: state.ConditionPortsNotMoved, RaiseAfter: 5 * time.Second, OnNode: true,
-			Summary: "has ports at a former address",
-			Advice:  "Finish the cluster's upgrade, or replace those allocations with `drover alloc stop`.",
-		},
-		{
 			Code: state.ConditionRouteFailing, OnNode: true, Combined: true,
 			Summary: "cannot connect to any endpoint of a route",
 			Advice:  "Make the task listen on that port on 0.0.0.0, not only on localhost, and check the firewalls.",

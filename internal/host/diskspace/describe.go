@@ -50,9 +50,6 @@ func (c *Config) describe(ctx context.Context, dir string, s Space, allocs []All
 	if s.ample() && ownBytes < s.Free.Bytes/2 {
 		return "", ""
 	}
-	if !c.ListsAllocs() {
-		byID = nil
-	}
 
 	var parts []string
 	for _, u := range largest(withRemainder(s, own)) {

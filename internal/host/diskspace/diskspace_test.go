@@ -173,9 +173,8 @@ func TestImagesOnAnotherDisk(t *testing.T) {
 func TestWhatIsNotReported(t *testing.T) {
 	c, space := DefaultConfig(t.TempDir()), disk(5000, 100_000)
 	c.Stat = func(string) (Space, error) { return space, nil }
-	c.ListsAllocs = func() bool { return false }
 
-	for usedMB, want := range map[int64]string{100: "", 50_000: "/data"} {
+	for usedMB, want := range map[int64]string{100: "", 50_000: "/data\nid 48 GiB"} {
 		if got, _ := c.describe(t.Context(), "/data", space, []Alloc{alloc(Running, usedMB)}); got != want {
 			t.Errorf("with %d MiB in allocations: got the subject %q, want %q", usedMB, got, want)
 		}

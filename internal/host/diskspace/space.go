@@ -68,19 +68,17 @@ func (s Space) Exhausted() bool {
 
 // Config describes the disks of an agent.
 type Config struct {
-	DataDir     string
-	ImageDir    func() string               // where containerd keeps images and writable layers; "" if unknown
-	Stat        func(string) (Space, error) // Stat, except in tests
-	GCPercent   int                         // usage above which finished allocations are deleted; 0 disables this limit
-	Reserved    int64                       // bytes that are not offered to allocations
-	Changed     func()                      // called when the servers should learn the free space without delay
-	ListsAllocs func() bool                 // whether conditions may name allocations; older servers leak them
+	DataDir   string
+	ImageDir  func() string               // where containerd keeps images and writable layers; "" if unknown
+	Stat      func(string) (Space, error) // Stat, except in tests
+	GCPercent int                         // usage above which finished allocations are deleted; 0 disables this limit
+	Reserved  int64                       // bytes that are not offered to allocations
+	Changed   func()                      // called when the servers should learn the free space without delay
 }
 
 // DefaultConfig returns the configuration of an agent that runs no allocations.
 func DefaultConfig(dataDir string) *Config {
 	return &Config{
 		DataDir: dataDir, ImageDir: func() string { return "" }, Stat: Stat, Changed: func() {},
-		ListsAllocs: func() bool { return true },
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/pause"
@@ -69,7 +68,7 @@ func (s *sharer) run(ctx context.Context) {
 
 	for wait := retryMin; pause.For(ctx, wait) == nil; {
 		wait = max(wait, imageshare.MinInterval)
-		if s.cfg.Level() < feature.ImageSharing || !s.driverHealthy() {
+		if !s.cfg.HasPolled() || !s.driverHealthy() {
 			continue
 		}
 
@@ -276,7 +275,7 @@ func (m *Manager) CopiesChanged() { m.pulled.stale.Store(true) }
 func (m *Manager) Locate(
 	ctx context.Context, use imageshare.ImageUse, claim imageshare.ClaimAction,
 ) (*imageshare.ImageSources, error) {
-	if m.cfg.Level() < feature.ImageSharing {
+	if !m.cfg.HasPolled() {
 		return &imageshare.ImageSources{}, nil
 	}
 	if claim == imageshare.Release { // the waiting nodes must find the new copy
@@ -290,7 +289,7 @@ func (m *Manager) Locate(
 
 // PinTag implements imageshare.Cluster.
 func (m *Manager) PinTag(ctx context.Context, tag imageshare.ImageUse, q imageshare.TagQuery) (string, error) {
-	if m.cfg.Level() < feature.ImageSharing {
+	if !m.cfg.HasPolled() {
 		return "", nil
 	}
 

@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/panics"
@@ -49,7 +48,7 @@ type Config struct {
 	Site             string
 	ClusterID        func() string      // returns "" until the node has joined a cluster
 	Boot             func() uint64      // returns the agent's boot counter
-	Level            func() int         // returns the cluster's feature level
+	HasPolled        func() bool        // reports whether a server has answered since the agent started
 	Node             func() *state.Node // returns the latest fingerprint
 	Peers            *peers.Peers
 	Logger           hclog.Logger
@@ -275,7 +274,7 @@ func (m *Manager) CanImport() bool {
 func (m *Manager) Import(
 	ctx context.Context, req *api.ImageImportRequest, archive io.Reader,
 ) (*api.ImageImportResponse, error) {
-	if err := m.waitForLevel(ctx); err != nil {
+	if err := m.waitForServers(ctx); err != nil {
 		return nil, err
 	}
 	m.addImports(1) // keeps reannounce from mistaking the new images for lost ones
@@ -312,22 +311,18 @@ func (m *Manager) register(
 	return out, nil
 }
 
-// waitForLevel waits briefly until the cluster can store images. A new cluster raises its feature level shortly after
-// it is created.
-func (m *Manager) waitForLevel(ctx context.Context) error {
-	for deadline := time.Now().Add(10 * time.Second); ; {
-		level := m.cfg.Level()
-		if level >= feature.Images {
-			return nil
-		}
+// waitForServers waits briefly until an agent that has just started has reached a server.
+func (m *Manager) waitForServers(ctx context.Context) error {
+	for deadline := time.Now().Add(10 * time.Second); !m.cfg.HasPolled(); {
 		if time.Now().After(deadline) {
-			return api.NewError(api.CodeUnavailable, "upgrade every server, then try again",
-				"the cluster is at feature level %d, but storing images requires level %d", level, feature.Images)
+			return api.NewError(api.CodeUnavailable, "check `drover health`, then try again",
+				"node %s has not reached a server since its agent started", m.cfg.NodeName)
 		}
 		if err := pause.For(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // OpenBlob opens a blob of an image that this node holds.

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/keylock"
@@ -144,12 +143,12 @@ func (v *taskVerifier) checkNext(ctx context.Context) bool {
 	return false
 }
 
-// startPulls starts the pulls that are due, and reports whether any are waiting or running. They wait until nodes share
-// their images, so that a site downloads each image only once.
+// startPulls starts the pulls that are due, and reports whether any are waiting or running. They wait until the node has
+// reached a server, so that a site downloads each image only once.
 func (v *taskVerifier) startPulls(ctx context.Context) (busy bool) {
 	for _, p := range v.images {
 		busy = busy || p.pull != ""
-		if p.pull == "" || p.refused != nil || v.cfg.Level() < feature.ImageSharing {
+		if p.pull == "" || p.refused != nil || !v.cfg.HasPolled() {
 			continue
 		}
 

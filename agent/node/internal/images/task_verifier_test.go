@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/testing/simtime"
@@ -31,7 +30,7 @@ type upgradedNode struct {
 
 	mu       sync.Mutex
 	tasks    []imageshare.UnverifiedTask
-	level    int
+	polled   bool
 	healthy  bool
 	listErr  error
 	registry map[string]error // by allocation ID
@@ -39,11 +38,11 @@ type upgradedNode struct {
 }
 
 func startUpgradedNode(t *testing.T, tasks ...imageshare.UnverifiedTask) *upgradedNode {
-	n := &upgradedNode{tasks: tasks, level: feature.ImageSharing, healthy: true}
+	n := &upgradedNode{tasks: tasks, polled: true, healthy: true}
 	cfg := Config{Logger: hclog.NewNullLogger(), Pull: n.pull, Assigned: n.assigned}
-	cfg.Level = func() (level int) {
-		n.locked(func() { level = n.level })
-		return level
+	cfg.HasPolled = func() (polled bool) {
+		n.locked(func() { polled = n.polled })
+		return polled
 	}
 	cfg.Node = func() *state.Node {
 		n.mu.Lock()
@@ -160,10 +159,10 @@ func tasksOf(image string, allocIDs ...string) (tasks []imageshare.UnverifiedTas
 func TestPulledImagesAreVerifiedAfterTheUpgrade(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		n := startUpgradedNode(t, tasksOf("registry.example/app", "a1", "a2", "b1", "b2")...)
-		n.locked(func() { n.level, n.registry = 5, map[string]error{"a1": errors.New("connection refused")} })
+		n.locked(func() { n.polled, n.registry = false, map[string]error{"a1": errors.New("connection refused")} })
 		n.expect(t, time.Hour, "")
 
-		n.locked(func() { n.level = feature.ImageSharing })
+		n.locked(func() { n.polled = true })
 		n.expect(t, 2*busyInterval, "ImageUnverified: a1 a2", "a1", "b1", "b2")
 
 		n.locked(func() { n.registry["a1"] = runtime.ErrNotRetryable })
