@@ -22,8 +22,8 @@ type Orders struct {
 type Assigned struct {
 	Alloc *state.Alloc
 	Job   *state.Job
-	// Volumes determines how volume names resolve. The value in the first order is kept. It is nil in a cluster below
-	// feature level 4.
+	// Volumes determines how volume names resolve. The value in the first order is kept. It is nil in the
+	// records of allocations that were placed below feature level 4.
 	Volumes *state.VolumeScope
 	Images  *state.ImageScope // likewise, determines which cached images may be used
 	Moved   bool              // likewise: its slot last ran on another node, so image volumes here are outdated

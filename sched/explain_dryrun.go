@@ -268,8 +268,7 @@ func (g *groupOutcome) describeResizing(d *jobDiff) (notes []string) {
 	}
 	if slices.ContainsFunc(g.replacements, func(m replacement) bool { return m.resizable && !m.resizes }) {
 		notes = append(notes,
-			"Replaces the allocations that cannot be resized on their nodes, for lack of capacity or "+
-				"quota or because the agent is too old.")
+			"Replaces the allocations that cannot be resized on their nodes, for lack of capacity or quota.")
 	}
 	declared := d.job.Group(g.spec.group.Name)
 	if g.retained {

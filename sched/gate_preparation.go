@@ -115,7 +115,7 @@ func (d *jobDiff) mustPrepare(r *request, old *state.Alloc) bool {
 }
 
 // preparedOn reports whether the node at pos has prepared a request, and otherwise asks it to. There is nothing to wait
-// for without a node, or if its agent is too old.
+// for without a node, or if the node does not prepare allocations.
 func (p *pass) preparedOn(g *groupOutcome, r *request, old *state.Alloc, pos int) bool {
 	if pos < 0 || p.capacity.fleet.nodes[pos].node.Attributes[nodeattr.Prepares] == "" {
 		return true

@@ -152,8 +152,8 @@ func TestUpdateNeedsNoPreparation(t *testing.T) {
 			w.wantOnlyVersion(0) // its replacement cannot start either
 			w.deploy("v3")
 		},
-		"old agent": func(w preparingWorld, a *state.Alloc) { w.node(a.NodeID) },
-		"stopped":   func(w preparingWorld, a *state.Alloc) { w.must(state.StopAlloc{AllocID: a.ID}) },
+		"node does not prepare": func(w preparingWorld, a *state.Alloc) { w.node(a.NodeID) },
+		"stopped":               func(w preparingWorld, a *state.Alloc) { w.must(state.StopAlloc{AllocID: a.ID}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newPreparingWorld(t, withoutSurge)

@@ -37,20 +37,33 @@ func (s *story) stableOf(group string) string {
 	return "none"
 }
 
+// forgetServed leaves the job's versions as releases before 0.7.0 have stored them.
+func (s *story) forgetServed() {
+	snap := s.w.snap()
+	for version := range snap.Job("default", "shop").Version + 1 {
+		groups := snap.JobVersion("default", "shop", version).Rollout.Groups
+		for name, g := range groups {
+			g.Served = false
+			groups[name] = g
+		}
+	}
+	s.w.cur = NewCursor(Options{})
+}
+
 func TestServedVersionsOfAnOlderLevelAreInferred(t *testing.T) {
 	for name, updates := range map[string][]string{"current version": nil, "older version": {"hang"}} {
 		t.Run(name, func(t *testing.T) {
-			s := storyAtLevel(t, feature.ServedVersions-1)
+			s := storyAtLevel(t, state.MaxLevel)
 			s.deployShop("crash", "v1")
 			serving := s.w.latest("shop.site[0]")
 			for _, image := range updates {
 				s.deployShop("crash", image)
 			}
+			s.forgetServed()
 			if got := s.stableOf("site"); got != "none" {
 				t.Fatalf("the stable version is %s before the upgrade, want none", got)
 			}
 
-			s.w.must(state.RaiseLevel{Term: s.w.term, Level: feature.ServedVersions, Time: s.w.now})
 			s.w.converge()
 			if site, side := s.stableOf("site"), s.stableOf("side"); site != "0" || side != "none" {
 				t.Errorf("the stable versions are %s and %s, want 0 and none", site, side)

@@ -99,32 +99,6 @@ func TestBadVariable(t *testing.T) {
 	}
 }
 
-// TestVariablesOfOlderAgent runs an agent of feature level 3 in a cluster at level 4. The agent does not report what
-// its templates read, so the leader tracks the variables that the templates name.
-func TestVariablesOfOlderAgent(t *testing.T) {
-	w, put, renew := variableWorld(t)
-	for n := range w.snap().Nodes() {
-		older := *n
-		older.Level = 3
-		w.must(state.RegisterNode{Node: &older, Time: w.now})
-	}
-	for a := range w.snap().AllocsByJob("default", "web") {
-		w.seqs++
-		tasks := map[string]state.TaskState{"main": {State: state.TaskRunning}}
-		w.must(state.Report{Time: w.now, Nodes: []state.NodeReport{{
-			NodeID: a.NodeID, Boot: w.snap().Node(a.NodeID).Boot, Seq: w.seqs,
-			Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientRunning, Tasks: tasks}},
-		}}})
-	}
-	if got := renew(); got != nil {
-		t.Fatalf("%v get a grant although nothing has changed", got)
-	}
-	put("app/db")
-	if first, second := renew(), renew(); len(first) != 1 || second != nil {
-		t.Errorf("grants %v, then %v; want one, then none until it is healthy", first, second)
-	}
-}
-
 // TestPrefixIsListedOncePerJob checks that the comparison lists a prefix once, and not for each allocation that has
 // read it. A list is visible in the heap allocations, because it parses the job's templates.
 func TestPrefixIsListedOncePerJob(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 )
 
 // tunnelReuse is how long a tunnel gets new requests. An old one may lead to a region that is no longer the first
-// choice. Gateways below level 6 also choose an endpoint only for a new tunnel.
+// choice.
 const tunnelReuse = 5 * time.Second
 
 // checkedTunnelReuse replaces tunnelReuse for a tunnel that was opened to check that a region reaches an endpoint.

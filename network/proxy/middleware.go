@@ -65,12 +65,12 @@ func newMiddleware(m *state.Middleware) (middleware, error) {
 	case m.Missing != "":
 		return nil, errors.New("is missing: " + m.Missing)
 	}
-	return newLevel4Middleware(m)
+	return newOtherMiddleware(m)
 }
 
-// newLevel4Middleware builds the kinds that level 3 agents do not know. Those may also have an empty Headers, which is
+// newOtherMiddleware builds the remaining kinds. Those may also have an empty Headers, which is
 // therefore checked last.
-func newLevel4Middleware(m *state.Middleware) (middleware, error) {
+func newOtherMiddleware(m *state.Middleware) (middleware, error) {
 	switch {
 	case m.TLS != nil:
 		return requireTLS(m.TLS)

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// fingerprintKinds returns the kinds that a node also reports in its fingerprint, where constraints and older servers
+// fingerprintKinds returns the kinds that a node also reports in its fingerprint, where constraints and the overview
 // read them. Their subsystems have already damped them.
 func fingerprintKinds() []Kind {
 	return []Kind{

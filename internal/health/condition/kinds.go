@@ -25,7 +25,7 @@ type Kind struct {
 	NeedsLeader bool // the work also fails while there is no leader
 
 	// InFingerprint means that the node's fingerprint has the failure too. The overview derives the problem from there,
-	// so that it covers older agents, and the alert is named after the problem's kind.
+	// and the alert is named after the problem's kind.
 	InFingerprint bool
 	Attribute     string // the attribute that has the message, if any
 

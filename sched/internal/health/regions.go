@@ -44,7 +44,7 @@ func (o *overview) checkRegions() {
 	if exported && len(regions.Gateways(o.snap)) == 0 {
 		o.add(state.Problem{
 			Kind: state.ProblemRegion, Subject: clusterSubject(), What: "exported services have no gateway",
-			Why: fmt.Sprintf("Other regions cannot fail over to this one. A gateway is a ready, upgraded node that "+
+			Why: fmt.Sprintf("Other regions cannot fail over to this one. A gateway is a ready node that "+
 				"can run containers and listen on TCP port %d. In a cluster with sites, it also needs a public "+
 				"address.", ports.Gateway),
 		})
