@@ -25,21 +25,9 @@ type envelope struct {
 	Actor string `json:",omitempty"` // see By
 }
 
-// EncodeFor is like Encode, but uses the most compact form that a cluster at the given level can read.
-func EncodeFor(cmd Command, level int) ([]byte, error) {
+// EncodeCompact is like Encode, but uses the most compact form of the command.
+func EncodeCompact(cmd Command) ([]byte, error) {
 	actor, cmd := splitActor(cmd)
-	if level < 3 {
-		actor = ""
-	}
-	if c, ok := cmd.(RegisterJob); ok && c.Job != nil && level < 3 {
-		c.Job = c.Job.AtLevel(level)
-		c.Scales = false
-		c.Submission = nil
-		cmd = c
-	}
-	if level < 2 {
-		return Encode(cmd)
-	}
 	switch c := cmd.(type) {
 	case ApplyPlan:
 		return Encode(c.toColumns())
@@ -107,7 +95,6 @@ func Decode(data []byte) (Command, error) {
 		return nil, fmt.Errorf("decode command: %w: %w", err, ErrInvalid)
 	}
 	if env.Level > MaxLevel {
-		// Released clients match on "needs level", so that text must not change.
 		return nil, fmt.Errorf("command %s needs level %d, but this version supports only %d: %w",
 			env.Kind, env.Level, MaxLevel, LevelError{env.Level})
 	}

@@ -12,7 +12,7 @@ import (
 
 // throughLog returns the command that servers apply when the leader proposes cmd.
 func throughLog[C Command](t *rapid.T, cmd C) C {
-	data, err := EncodeFor(cmd, MaxLevel)
+	data, err := EncodeCompact(cmd)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -72,7 +72,7 @@ func releasedEntry(t *testing.T, line []byte) []byte {
 	data, encode := line, Encode
 	if line[0] != '{' {
 		data = make([]byte, len(line)/2)
-		encode = func(c Command) ([]byte, error) { return EncodeFor(c, 2) }
+		encode = EncodeCompact
 		if _, err := hex.Decode(data, line); err != nil {
 			t.Fatal(err)
 		}

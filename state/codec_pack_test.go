@@ -111,20 +111,21 @@ func TestPackedHashCoversEveryField(t *testing.T) {
 	})
 }
 
-func TestEncodeFor(t *testing.T) {
+func TestEncodeCompact(t *testing.T) {
 	c := RegisterJob{RequestID: "r", Job: withPorts(testJob("a", 1), []int{80}, 1), EnforceIndex: true,
 		JobModifyIndex: 4, Time: 4}
-	for level, want := range map[int]string{1: `{"Kind":"RegisterJob"`, 2: "\x01"} {
-		data, err := EncodeFor(c, level)
-		if err != nil || !strings.HasPrefix(string(data), want) {
-			t.Fatalf("level %d: %.40q, %v", level, data, err)
+	encoders := map[string]func(Command) ([]byte, error){`{"Kind":"RegisterJob"`: Encode, "\x01": EncodeCompact}
+	for prefix, encode := range encoders {
+		data, err := encode(c)
+		if err != nil || !strings.HasPrefix(string(data), prefix) {
+			t.Fatalf("%q: %.40q, %v", prefix, data, err)
 		}
 		got, err := Decode(data)
 		if err != nil || KindOf(data) != c.info().kind {
-			t.Fatalf("level %d: of kind %q, %v", level, KindOf(data), err)
+			t.Fatalf("%q: of kind %q, %v", prefix, KindOf(data), err)
 		}
 		if diff := cmp.Diff(Command(c), got); diff != "" {
-			t.Errorf("level %d (-want +got):\n%s", level, diff)
+			t.Errorf("%q (-want +got):\n%s", prefix, diff)
 		}
 	}
 	large := c
@@ -136,7 +137,7 @@ func TestEncodeFor(t *testing.T) {
 			maxPacked/3)}
 		large.Job.TaskGroups = append(large.Job.TaskGroups, g)
 	}
-	if data, err := EncodeFor(large, 2); err != nil || isPacked(data) {
+	if data, err := EncodeCompact(large); err != nil || isPacked(data) {
 		t.Errorf("a large command was packed, or failed: %v", err)
 	}
 	long := c
@@ -156,23 +157,23 @@ func TestEncodeFor(t *testing.T) {
 	}
 	torn := c
 	torn.RequestID = "\xff"
-	if data, err := EncodeFor(torn, 2); err != nil || isPacked(data) {
+	if data, err := EncodeCompact(torn); err != nil || isPacked(data) {
 		t.Errorf("a value that JSON would alter was packed, or failed: %v", err)
 	}
 	odd := c
 	odd.Job = testJob("b", 1)
 	odd.Job.TaskGroups[0].Tasks[0].Config = map[string]any{"f": func() {}}
-	if _, err := EncodeFor(odd, 2); !errors.Is(err, ErrInvalid) {
+	if _, err := EncodeCompact(odd); !errors.Is(err, ErrInvalid) {
 		t.Errorf("a value that JSON cannot represent: %v", err)
 	}
-	if _, err := EncodeFor(RegisterJob{}, 2); !errors.Is(err, ErrInvalid) {
+	if _, err := EncodeCompact(RegisterJob{}); !errors.Is(err, ErrInvalid) {
 		t.Errorf("no job: %v", err)
 	}
 }
 
 // TestPackedRefuses checks that truncated and malformed packed commands are rejected with the position of the error.
 func TestPackedRefuses(t *testing.T) {
-	whole, err := EncodeFor(RegisterJob{RequestID: "r", Job: testJob("a", 1), Time: 4}, 2)
+	whole, err := EncodeCompact(RegisterJob{RequestID: "r", Job: testJob("a", 1), Time: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +198,7 @@ func TestPackedRefuses(t *testing.T) {
 }
 
 func FuzzDecodePacked(f *testing.F) {
-	data, err := EncodeFor(RegisterJob{RequestID: "r", Job: withPorts(testJob("a", 1), []int{80}, 1), Time: 4}, 2)
+	data, err := EncodeCompact(RegisterJob{RequestID: "r", Job: withPorts(testJob("a", 1), []int{80}, 1), Time: 4})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -339,8 +340,8 @@ PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat`
 func BenchmarkPack(b *testing.B) {
 	c := RegisterJob{RequestID: "r-1", Job: testJob("job-1", 1)}
 	for name, encode := range map[string]func() ([]byte, error){
-		"JSON":   func() ([]byte, error) { return EncodeFor(c, 1) },
-		"packed": func() ([]byte, error) { return EncodeFor(c, 2) },
+		"JSON":   func() ([]byte, error) { return Encode(c) },
+		"packed": func() ([]byte, error) { return EncodeCompact(c) },
 	} {
 		data, err := encode()
 		if err != nil {

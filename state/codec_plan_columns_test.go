@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"slices"
 	"testing"
 
@@ -23,8 +22,8 @@ func TestColumnarPlans(t *testing.T) {
 				Node: column.Draw(t, "node")})
 		}
 		packed := c.toColumns()
-		if data, err := EncodeFor(c, 1); err != nil || bytes.Contains(data, []byte("Columns")) || levelOf(packed) != 2 {
-			t.Fatal("columns were used at level 1")
+		if got := levelOf(packed); got != 2 {
+			t.Fatalf("columns need level %d, want 2", got)
 		}
 		data, err := Encode(packed)
 		if err != nil {

@@ -127,34 +127,6 @@ func TestVersionWithoutRolloutIsStable(t *testing.T) {
 	}
 }
 
-// TestJobAtLevel checks that job file defaults are omitted at level 2, and that explicit settings are rejected.
-func TestJobAtLevel(t *testing.T) {
-	h := newTestStore(t).level2()
-	cmd := RegisterJob{Job: rolledJob("1", 1), Scales: true}
-	data, err := EncodeFor(cmd, 2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	old, err := Decode(data)
-	if err != nil || levelOf(old) != 1 {
-		t.Fatalf("the defaults need level %d, %v", levelOf(old), err)
-	}
-	h.must(old)
-	if h.rolled().Rollout != nil {
-		t.Error("got a rollout at level 2")
-	}
-	group(cmd.Job).Update.AutoRevert = true
-	if data, err = EncodeFor(cmd, 2); err != nil {
-		t.Fatal(err)
-	}
-	asked, _ := Decode(data)
-	h.mustFail(asked, ErrLevel)
-	nr := NodeReport{NodeID: "n", Allocs: []AllocReport{{ID: AllocID([16]byte{}, 0), Health: HealthHealthy}}}
-	if nr.needsLevel3() == false || nr.AtLevel(2).needsLevel3() || nr.Packed().AtLevel(2).needsLevel3() {
-		t.Error("a report at level 2 includes health")
-	}
-}
-
 func TestSteerRollout(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: rolledJob("1", 1)})
@@ -271,5 +243,19 @@ func TestFailedDeploymentsDisplaceNoVersion(t *testing.T) {
 
 	if all := h.snap().JobVersions("default", "a"); len(all) != maxVersions+2 || all[len(all)-1].Version != 0 {
 		t.Errorf("%d versions are kept, back to version %d", len(all), all[len(all)-1].Version)
+	}
+}
+
+// defaultUpdate returns the update strategy that a job file has by default.
+func defaultUpdate(parallel int) UpdateStrategy {
+	return UpdateStrategy{
+		MaxParallel: parallel, HealthCheck: HealthChecks, MinHealthyTime: 10 * time.Second,
+		HealthyDeadline: 5 * time.Minute, ProgressDeadline: 10 * time.Minute,
+	}
+}
+
+func defaultMigrate() MigrateStrategy {
+	return MigrateStrategy{
+		MaxParallel: 1, HealthCheck: HealthChecks, MinHealthyTime: 10 * time.Second, HealthyDeadline: 5 * time.Minute,
 	}
 }

@@ -21,6 +21,11 @@
 // level. That includes every string that apply stores in a row. To change the behavior, branch on the level. TestReplay
 // checks this with logs that the releases recorded, which are never regenerated.
 //
+// A cluster serves only from feature.MinLevel on. The branches for lower levels exist to replay the logs and to migrate
+// the snapshots of older releases.
+//
+// Apply must not depend on the Go toolchain either. Use package stabletext for case mapping and regular expressions.
+//
 // In new code, the leader infers and apply only checks and stores. Work out defaults, renames and the like before
 // proposing, and carry the result in the command with a check-and-set index. A release freezes each guess that apply
 // makes, as level 6 did with job_defaults.go, job_pod_variables.go and job_rename.go.

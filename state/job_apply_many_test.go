@@ -81,8 +81,8 @@ func TestRegistrationsThatShareAnEntry(t *testing.T) {
 				if name := rapid.SampledFrom([]string{"", "web", "db"}).Draw(rt, "service"); name != "" {
 					j.TaskGroups[0].Services = []Service{{Name: name, Provider: "nomad"}}
 				}
-				data, err := EncodeFor(RegisterJob{RequestID: fmt.Sprint(index, "-", i), Job: j, Time: int64(index),
-					EnforceIndex: rapid.IntRange(0, 7).Draw(rt, "must be new") == 0}, MaxLevel)
+				data, err := EncodeCompact(RegisterJob{RequestID: fmt.Sprint(index, "-", i), Job: j, Time: int64(index),
+					EnforceIndex: rapid.IntRange(0, 7).Draw(rt, "must be new") == 0})
 				if err != nil {
 					rt.Fatal(err)
 				}

@@ -88,7 +88,10 @@ func (g *history) registerJob(at int64) Command {
 
 // registerNode never shrinks a node, because a shrunk node may be overcommitted.
 func (g *history) registerNode(at int64) Command {
-	n := richNode(g.nodeID()).AtLevel(g.level())
+	n := richNode(g.nodeID())
+	if g.level() < 2 {
+		n.Resources.Cores, n.Resources.MHzPerCore, n.Resources.Devices = nil, 0, nil
+	}
 	n.NodePool = g.poolName()
 	n.Resources.MaxDynamicPort = 20005
 	n.Boot = uint64(g.int("boot", 0, 4))

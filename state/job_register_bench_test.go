@@ -14,8 +14,8 @@ func BenchmarkApplyRegister(b *testing.B) {
 	}
 	var entries [][]byte
 	for i := range 1000 {
-		data, err := EncodeFor(RegisterJob{RequestID: fmt.Sprintf("q-%d", i), Job: testJob(fmt.Sprintf("new-%d", i),
-			1)}, MaxLevel)
+		data, err := EncodeCompact(RegisterJob{RequestID: fmt.Sprintf("q-%d", i), Job: testJob(fmt.Sprintf("new-%d", i),
+			1)})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -44,8 +44,8 @@ func BenchmarkApplyRegister32(b *testing.B) {
 	}
 	var entries []Entry
 	for i := range 1024 {
-		data, err := EncodeFor(RegisterJob{RequestID: fmt.Sprintf("q-%d", i), Job: testJob(fmt.Sprintf("new-%d", i),
-			1)}, MaxLevel)
+		data, err := EncodeCompact(RegisterJob{RequestID: fmt.Sprintf("q-%d", i), Job: testJob(fmt.Sprintf("new-%d", i),
+			1)})
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -198,7 +198,7 @@ func TestLargeApply(t *testing.T) {
 	for i := range maxApplied {
 		c.Jobs = append(c.Jobs, AppliedJob{Job: testJob(fmt.Sprintf("job-%d", i), i%50+1)})
 	}
-	data, err := EncodeFor(c, 3)
+	data, err := EncodeCompact(c)
 	if err != nil || KindOf(data) != "ApplyJobs" {
 		t.Fatal(KindOf(data), err)
 	}
@@ -213,7 +213,7 @@ func TestLargeApply(t *testing.T) {
 	for i := range c.Jobs {
 		c.Jobs[i].Job.Meta = map[string]string{"text": strings.Repeat("x", 8<<10)}
 	}
-	if _, err := EncodeFor(c, 3); !errors.Is(err, ErrLimit) {
+	if _, err := EncodeCompact(c); !errors.Is(err, ErrLimit) {
 		t.Errorf("too much: %v", err)
 	}
 }

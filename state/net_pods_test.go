@@ -128,9 +128,6 @@ func TestPodNetworkNeedsLevel3(t *testing.T) {
 	h.must(RaiseLevel{Term: testTerm, Level: 2})
 	h.mustFail(RegisterJob{Job: bridged(testJob("a", 1))}, ErrLevel)
 	h.mustFail(RegisterNode{Node: podNode("n1")}, ErrLevel)
-	if n := podNode("n1").AtLevel(2); n.MTU != 0 {
-		t.Errorf("a node of level 2 has an MTU of %d", n.MTU)
-	}
 	h.node("n1")
 	mapped := testJob("a", 1)
 	group(mapped).Networks = []Network{{Mode: NetworkHost, DynamicPorts: []Port{{Label: "http", To: 80}}}}

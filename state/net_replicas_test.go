@@ -145,9 +145,6 @@ func TestRouteUsesExposedPort(t *testing.T) {
 		if got := h.shopService().Endpoints[0].Port; got != c.want || noPort != c.noPort {
 			t.Errorf("%+v: port %d, NoPort %t", c, got, noPort)
 		}
-		if report.AtLevel(5).Allocs[0].Tasks["server"].ExposedPort != 0 {
-			t.Error("a report for level 5 has the exposed port")
-		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -143,16 +142,6 @@ func truncateChecks(in []CheckState) []CheckState {
 		c.Output = PlainText(c.Output, MaxCheckOutput)
 		c.ID = truncate(c.ID, maxNameBytes)
 		c.Cause = cause.Code(truncate(string(c.Cause), maxNameBytes))
-	}
-	return out
-}
-
-// withoutChecks returns a copy of the task states without their check states.
-func withoutChecks(tasks map[string]TaskState) map[string]TaskState {
-	out := maps.Clone(tasks)
-	for name, ts := range out {
-		ts.Checks = nil
-		out[name] = ts
 	}
 	return out
 }

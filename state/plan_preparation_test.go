@@ -35,10 +35,8 @@ func TestPreparationBelongsToItsNodeAndJob(t *testing.T) {
 
 func TestRestartErrorNeedsLevel6(t *testing.T) {
 	r := NodeReport{Allocs: []AllocReport{{Tasks: map[string]TaskState{"a": {RestartError: "no image"}}}}}
-	for level, want := range map[int]int{5: 1, 6: 6} {
-		if got := levelOf(Report{Nodes: []NodeReport{r.AtLevel(level)}}); got != want {
-			t.Errorf("the report for level %d needs level %d, want %d", level, got, want)
-		}
+	if got := levelOf(Report{Nodes: []NodeReport{r}}); got != 6 {
+		t.Errorf("the report needs level %d, want 6", got)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestActors checks that every encoding of a command carries its actor, except below level 3.
+// TestActors checks that every encoding of a command carries its actor.
 func TestActors(t *testing.T) {
 	job := testJob("a", 1)
 	for _, cmd := range []Command{
@@ -17,25 +17,20 @@ func TestActors(t *testing.T) {
 		StopJob{Namespace: "default", JobID: "a", Time: 1},
 	} {
 		kind := cmd.info().kind
-		for level := 2; level <= MaxLevel; level++ {
-			data, err := EncodeFor(By{"alice", cmd}, level)
-			if err != nil {
-				t.Fatal(kind, err)
-			}
-			got, err := Decode(data)
-			if err != nil {
-				t.Fatal(kind, err)
-			}
-			want := Command(By{"alice", cmd})
-			if level < 3 {
-				want = cmd
-			}
-			if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("%s at level %d: %s", kind, level, diff)
-			}
-			if KindOf(data) != kind {
-				t.Errorf("%s at level %d is counted as %q", kind, level, KindOf(data))
-			}
+		data, err := EncodeCompact(By{"alice", cmd})
+		if err != nil {
+			t.Fatal(kind, err)
+		}
+		got, err := Decode(data)
+		if err != nil {
+			t.Fatal(kind, err)
+		}
+
+		if diff := cmp.Diff(Command(By{"alice", cmd}), got); diff != "" {
+			t.Errorf("%s: %s", kind, diff)
+		}
+		if KindOf(data) != kind {
+			t.Errorf("%s is counted as %q", kind, KindOf(data))
 		}
 	}
 	if _, err := Encode(By{Actor: "alice"}); !errors.Is(err, ErrInvalid) {

@@ -54,7 +54,7 @@ func (f *bulkLoad) plan(number int) []byte {
 	}
 	cmd := f.h.planCommand(record(j, index, node), ids...)
 	cmd.Time = int64(number) * int64(time.Millisecond)
-	data, err := EncodeFor(cmd, MaxLevel)
+	data, err := EncodeCompact(cmd)
 	if err != nil {
 		f.b.Fatal(err)
 	}

@@ -125,7 +125,6 @@ func TestReportedCausesNeedLevel5(t *testing.T) {
 		}
 
 		for _, r := range []NodeReport{report, report.Packed()} {
-			h.must(Report{Nodes: []NodeReport{r.AtLevel(4)}})
 			for _, cmd := range []Report{{Nodes: []NodeReport{r}}, PackReports([]NodeReport{r}, 0)} {
 				if err, _ := h.try(cmd).(error); !errors.Is(err, LevelError{Required: 5}) {
 					t.Errorf("%+v: error = %v, want one that requires level 5", task, err)

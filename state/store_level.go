@@ -3,13 +3,11 @@ package state
 import (
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/drover-io/drover/internal/feature"
 )
 
 // needs returns the level of a feature if a command uses it, and otherwise 1. The level of a command is the maximum
-// over its features.
+// over its features. Levels up to feature.MinLevel matter for replay: old logs contain the commands that were rejected
+// for their level, and those must be rejected again.
 func needs(level int, used bool) int {
 	if used {
 		return level
@@ -100,81 +98,8 @@ func (n *Network) needsLevel3() bool {
 		slices.ContainsFunc(n.ReservedPorts, named) || slices.ContainsFunc(n.DynamicPorts, named)
 }
 
-// defaultUpdate returns the update strategy that a job file has by default. Servers of level 2 assume this strategy and
-// that of defaultMigrate, so AtLevel can omit both.
-func defaultUpdate(parallel int) UpdateStrategy {
-	return UpdateStrategy{
-		MaxParallel: parallel, HealthCheck: HealthChecks, MinHealthyTime: 10 * time.Second,
-		HealthyDeadline: 5 * time.Minute, ProgressDeadline: 10 * time.Minute,
-	}
-}
-
-func defaultMigrate() MigrateStrategy {
-	return MigrateStrategy{
-		MaxParallel: 1, HealthCheck: HealthChecks, MinHealthyTime: 10 * time.Second, HealthyDeadline: 5 * time.Minute,
-	}
-}
-
-// AtLevel returns the job without the defaults and bookkeeping that a cluster at the given level cannot store. Settings
-// that the user chose explicitly remain.
-func (j *Job) AtLevel(level int) *Job {
-	if level >= 3 || !j.needsLevel3() {
-		return j
-	}
-	old := *j
-	old.Rollout = nil
-	old.Reason = ""
-	old.VersionTag = nil
-	old.StartIndex = 0
-	old.TaskGroups = slices.Clone(j.TaskGroups)
-	for i := range old.TaskGroups {
-		g := &old.TaskGroups[i]
-		if g.Update == defaultUpdate(g.Update.MaxParallel) {
-			g.Update = UpdateStrategy{MaxParallel: g.Update.MaxParallel}
-		}
-		if g.Migrate == defaultMigrate() {
-			g.Migrate = MigrateStrategy{}
-		}
-	}
-	return &old
-}
-
 func (r *NodeResources) needsLevel2() bool { return len(r.Cores)+len(r.Devices)+r.MHzPerCore > 0 }
 
 func (n *Node) needsLevel3() bool {
 	return len(n.HostVolumes)+len(n.HostNetworks)+n.MTU+len(n.NetKey) > 0
-}
-
-// AtLevel returns the node without the fields that a cluster at the given level cannot store. The leader registers
-// newer agents in this form, and they register again once the level is raised.
-func (n *Node) AtLevel(level int) *Node {
-	if level < feature.Conditions && (len(n.Conditions) > 0 || n.StatusCause != "") {
-		old := *n
-		old.Conditions, old.StatusCause = nil, ""
-		return old.AtLevel(level)
-	}
-	if level < feature.CSI && len(n.CSIPlugins) > 0 {
-		old := *n
-		old.CSIPlugins = nil
-		return old.AtLevel(level)
-	}
-	if level < feature.VolumeOwners && (len(n.NamedVolumes) > 0 || n.Resources.PoolMB != 0) {
-		old := *n
-		old.NamedVolumes, old.Resources.PoolMB = nil, 0
-		return old.AtLevel(level)
-	}
-	if level >= 3 || !n.needsLevel3() && (level == 2 || !n.Resources.needsLevel2()) {
-		return n
-	}
-	old := *n
-	old.HostVolumes = nil
-	old.HostNetworks = nil
-	old.MTU = 0
-	old.NetKey = ""
-	if level < 2 {
-		old.Resources.Cores = nil
-		old.Resources.MHzPerCore = 0
-		old.Resources.Devices = nil
-	}
-	return &old
 }

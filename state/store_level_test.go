@@ -73,17 +73,10 @@ func TestLevel3(t *testing.T) {
 	}
 }
 
-func TestNodeAtLevel(t *testing.T) {
+func TestDevicesOfNodesNeedLevel2(t *testing.T) {
 	h := newTestStore(t)
 	n := richNode("n1")
 	h.mustFail(RegisterNode{Node: n}, ErrLevel)
-	h.must(RegisterNode{Node: n.AtLevel(1)})
-	if !n.Resources.needsLevel2() || n.AtLevel(2) != n {
-		t.Error("the node itself was changed")
-	}
-	if plain := testNode("n2"); plain.AtLevel(1) != plain {
-		t.Error("a node without newer fields must be returned unchanged")
-	}
 	h.raise().must(RegisterNode{Node: n})
 	if got := len(h.snap().Node("n1").Resources.Devices); got != 3 {
 		t.Errorf("%d devices", got)

@@ -10,7 +10,8 @@ import (
 // level. Package internal/feature lists what each level adds.
 const MaxLevel = 8
 
-// oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.
+// oldestNodeLevel is the lowest level of an agent whose registration apply accepts, as old logs require. The leader
+// proposes none below feature.MinLevel.
 const oldestNodeLevel = 3
 
 // tables returns all tables, empty, in the order used for hashes and snapshot files. Add new tables at the end; they

@@ -59,8 +59,7 @@ func (t *tx) run(cmd Command) (any, error) {
 	return result, nil
 }
 
-// admit runs the checks common to all commands and advances cluster time. Released clients match on "needs level" in
-// the error, so that text must not change.
+// admit runs the checks common to all commands and advances cluster time.
 func (t *tx) admit(info *commandInfo) error {
 	meta := t.next.meta
 	if info.level > meta.Level {

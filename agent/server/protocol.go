@@ -69,11 +69,9 @@ func (s *Server) Register(
 	if err := s.checkClaims(ctx, req.Node); err != nil {
 		return nil, err
 	}
-	// An agent sends every field it knows. The leader strips those that the cluster's feature level cannot store.
-	level := s.store.Snapshot().Level()
 	moved := s.addressChanged(ctx, t, req.Node)
 	value, index, err := s.commit(ctx, state.RegisterNode{
-		Node: s.store.Snapshot().KeepNetKey(req.Node).AtLevel(level), Moved: moved, Time: t.clock.Now(),
+		Node: s.store.Snapshot().KeepNetKey(req.Node), Moved: moved, Time: t.clock.Now(),
 	})
 	if err != nil {
 		return nil, err
@@ -89,7 +87,7 @@ func (s *Server) Register(
 		pods.Node = n.Number
 	}
 	return &api.RegisterResponse{
-		ClusterID: snap.ClusterID(), Level: level, Generation: result.Generation, Boot: result.Boot,
+		ClusterID: snap.ClusterID(), Level: snap.Level(), Generation: result.Generation, Boot: result.Boot,
 		RestoreGeneration: snap.Generation(), Index: index, LeasePeriod: liveness.LeasePeriod(snap.NodeCount()),
 		Pods: pods,
 	}, nil
@@ -226,7 +224,7 @@ func (s *Server) Report(
 	if report.Len() == 0 {
 		return &api.ReportResponse{Seq: req.Report.Seq, Index: snap.Index()}, nil
 	}
-	index, err := t.report(ctx, report.AtLevel(snap.Level()))
+	index, err := t.report(ctx, report)
 	if err != nil {
 		return nil, err
 	}

@@ -252,8 +252,7 @@ func (s *Server) Close() error {
 
 // commit proposes a command and returns the result of applying it. It fails on a follower.
 func (s *Server) commit(ctx context.Context, cmd state.Command) (value any, index uint64, err error) {
-	level := s.store.Snapshot().Level()
-	data, err := state.EncodeFor(cmd, level)
+	data, err := state.EncodeCompact(cmd)
 	if err != nil {
 		return nil, 0, err
 	}

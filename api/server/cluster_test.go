@@ -376,7 +376,7 @@ func (a *agent) Propose(ctx context.Context, cmd state.Command) (any, uint64, er
 	if a.h.leader != a.id {
 		return nil, 0, fmt.Errorf("propose %T: %w", cmd, api.ErrNotLeader)
 	}
-	data, err := state.EncodeFor(cmd, a.store.Snapshot().Level())
+	data, err := state.EncodeCompact(cmd)
 	if err == nil {
 		cmd, err = state.Decode(data)
 	}

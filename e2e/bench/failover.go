@@ -161,7 +161,7 @@ func (m *failoverBench) startService(
 		j.Command, j.Network = m.hello, testbed.PodNetwork
 		job, err := testbed.ParseJob(j.String())
 		if err == nil {
-			_, err = c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.AtLevel(5)}, api.WriteOptions{})
+			_, err = c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 		}
 		if err != nil {
 			return paths, err

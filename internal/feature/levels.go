@@ -1,5 +1,12 @@
 package feature
 
+// MinLevel is the lowest level at which a cluster serves, and the lowest that an agent must support to be a member.
+// Only package state compares with this or lower levels, because it replays the logs of all releases.
+const MinLevel = 7
+
+// MinRelease is the first release that supports MinLevel.
+const MinRelease = "0.7.0"
+
 // Level 2 adds:
 //   - affinities, spreads, reserved cores, millicores, memory_max and devices
 //   - node pools

@@ -3,7 +3,6 @@ package imagevolume
 import (
 	"testing"
 
-	"github.com/drover-io/drover/internal/feature"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -29,15 +28,4 @@ func TestResidentRanLast(t *testing.T) {
 			}),
 		},
 	})
-}
-
-func TestReportNeedsItsLevel(t *testing.T) {
-	tasks := map[string]state.TaskState{"main": {ImageVolumes: state.ImageVolumesNone}}
-	report := state.NodeReport{Allocs: []state.AllocReport{{Tasks: tasks}}}
-	for level, want := range map[int]bool{feature.ImageVolumes - 1: false, feature.ImageVolumes: true} {
-		a := &state.Alloc{TaskStates: state.MakeTaskStates(report.AtLevel(level).Allocs[0].Tasks)}
-		if Absent(a) != want || Kept(a) {
-			t.Errorf("level %d: absent is %t, and kept is %t", level, Absent(a), Kept(a))
-		}
-	}
 }

@@ -18,7 +18,7 @@ func (s *Snapshot) apply(index, term uint64, cmd Command) (applyStep, any) {
 		Snapshot: s.capturedFile,
 		Command: func() ([]byte, error) {
 			if index%4 == 0 { // some entries cover the compact encodings; JSON is easier to read
-				return EncodeFor(cmd, MaxLevel)
+				return EncodeCompact(cmd)
 			}
 			return Encode(cmd)
 		},
