@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // ImageRef is a parsed image reference. It has a fully qualified Name, a Digest, or both.
@@ -88,7 +90,7 @@ func validImageTag(tag string) bool {
 // splitHost splits a name into registry and path. The first component is the registry if it looks like a host name.
 func splitHost(name string) (host, path string) {
 	first, rest, ok := strings.Cut(name, "/")
-	if !ok || !strings.ContainsAny(first, ".:") && first != "localhost" && strings.ToLower(first) == first {
+	if !ok || !strings.ContainsAny(first, ".:") && first != "localhost" && stabletext.ToLower(first) == first {
 		return "docker.io", name
 	}
 	if first == "index.docker.io" {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Several service blocks may have the same name, in one group or in different groups and jobs. They form one service,
@@ -224,7 +226,7 @@ func (r *Routing) otherBlocks(namespace, name string, b *backend) (except []uint
 	}
 
 	matches, best := map[block]int{}, map[version]int{}
-	if b.options != nil && strings.EqualFold(b.options.name, name) {
+	if b.options != nil && stabletext.EqualFold(b.options.name, name) {
 		best[version{}] = matchNamed // even while that block has no instances
 	}
 	for _, o := range r.offersOf(namespace, b.service) {

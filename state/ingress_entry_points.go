@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 type (
@@ -60,7 +60,7 @@ func (c ConfigureIngress) apply(t *tx) (any, error) {
 		return nil, err
 	}
 	if c.EntryPoint != nil {
-		t.releaseScope(strings.ToLower(c.EntryPoint.Name))
+		t.releaseScope(stabletext.ToLower(c.EntryPoint.Name))
 	}
 	if !sameJSON(next, t.next.meta.Ingress) {
 		t.next.meta.Ingress = next
@@ -75,7 +75,7 @@ func (c ConfigureIngress) apply(t *tx) (any, error) {
 }
 
 func (c ConfigureIngress) changeEntryPoint(s *Snapshot) (next *IngressConfig, err error) {
-	old, name := s.meta.Ingress, truncate(strings.ToLower(c.EntryPoint.Name), maxNameBytes)
+	old, name := s.meta.Ingress, truncate(stabletext.ToLower(c.EntryPoint.Name), maxNameBytes)
 	if c.Delete {
 		if old.Find(name) == nil {
 			return nil, fmt.Errorf("delete entry point %q: it is not configured: %w", name, ErrNotFound)
@@ -101,7 +101,7 @@ func (c ConfigureIngress) changeEntryPoint(s *Snapshot) (next *IngressConfig, er
 }
 
 func (c ConfigureIngress) changePrefix(old *IngressConfig) (next *IngressConfig, err error) {
-	name := truncate(strings.ToLower(c.Prefix.Name), maxNameBytes)
+	name := truncate(stabletext.ToLower(c.Prefix.Name), maxNameBytes)
 	if c.Delete {
 		if next, err = old.WithoutPrefix(name); err == nil && sameJSON(next, old) {
 			err = errors.New("it is not configured")

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/fabio"
 )
 
@@ -74,7 +75,7 @@ func countRouters(tags []string) int {
 	routers, implicit := map[string]bool{}, 0
 	for _, tag := range tags {
 		key, _, _ := strings.Cut(tag, "=")
-		key = strings.ToLower(strings.TrimSpace(key))
+		key = stabletext.ToLower(strings.TrimSpace(key))
 		section, rest, isRouter := strings.Cut(key, ".routers.")
 		name, _, _ := strings.Cut(rest, ".")
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Servers resolve the middlewares that an ingress block names, so agents of any version enforce them.
@@ -22,7 +24,9 @@ func (j *Job) hasIngressOptions() bool {
 }
 
 // storedName returns the key of a stored middleware, which may be written as in a tag.
-func storedName(written string) string { return strings.TrimSuffix(strings.ToLower(written), "@file") }
+func storedName(written string) string {
+	return strings.TrimSuffix(stabletext.ToLower(written), "@file")
+}
 
 func (v validation) ingressMiddlewares(at string, s *Service) {
 	names := s.Ingress.Middlewares
@@ -37,7 +41,7 @@ func (v validation) ingressMiddlewares(at string, s *Service) {
 		return
 	}
 	for _, tag := range slices.Concat(s.Tags, s.CanaryTags) {
-		if mayDeclareRoute(tag) || strings.Contains(strings.ToLower(tag), ".frontend.rule") {
+		if mayDeclareRoute(tag) || strings.Contains(stabletext.ToLower(tag), ".frontend.rule") {
 			v.errorf(at, "the tag %q defines a route that would bypass them; use either tags or the ingress block",
 				truncate(tag, maxNameBytes))
 			return

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/fabio"
 )
 
@@ -94,7 +95,7 @@ func (j *Job) requestedNames(c tagContext) (w wantedNames, perAlloc bool) {
 func isInterpolatedRule(tag string) bool {
 	key, value, _ := strings.Cut(tag, "=")
 	return fabio.IsTag(tag) && strings.Contains(tag, "${") ||
-		strings.Contains(value, "${") && strings.HasSuffix(strings.ToLower(strings.TrimSpace(key)), ".rule")
+		strings.Contains(value, "${") && strings.HasSuffix(stabletext.ToLower(strings.TrimSpace(key)), ".rule")
 }
 
 // addAllocs adds the hosts in the interpolated rules of the given allocations.

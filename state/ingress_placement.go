@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/fabio"
 )
 
@@ -34,7 +35,7 @@ type placement struct {
 // is never mapped to another entry point.
 func (t *tagParser) placement(g *tagObject) placement {
 	tlsOptions := g.subOptions("tls") // the agent configuration determines the certificate source
-	if strings.EqualFold(tlsOptions["passthrough"], "false") && strings.EqualFold(g.get("tls"), "false") {
+	if stabletext.EqualFold(tlsOptions["passthrough"], "false") && stabletext.EqualFold(g.get("tls"), "false") {
 		delete(tlsOptions, "passthrough")
 	}
 	names := g.list("entrypoints")
@@ -55,7 +56,7 @@ func (t *tagParser) placement(g *tagObject) placement {
 			e = t.config.Resolve(entrypoint.HTTPS)
 		}
 		if e == nil {
-			p.missing = append(p.missing, strings.ToLower(name))
+			p.missing = append(p.missing, stabletext.ToLower(name))
 		} else if !slices.ContainsFunc(p.served, func(known *EntryPoint) bool { return known.Name == e.Name }) {
 			p.served = append(p.served, e)
 		}
@@ -287,7 +288,7 @@ func (s *Snapshot) MissingEntryPoints(j *Job) (out []MissingEntryPoint) {
 // keeps those that select an entry point.
 func withPlaceholders(tags []string) []string {
 	for i, tag := range tags {
-		key, _, _ := strings.Cut(strings.ToLower(tag), "=")
+		key, _, _ := strings.Cut(stabletext.ToLower(tag), "=")
 		if !strings.Contains(key, ".entrypoints") && !(fabio.IsTag(tag) && strings.Contains(key, ":${")) {
 			tags[i] = interpolate(tag, func(string) (string, bool) { return "1", true })
 		}

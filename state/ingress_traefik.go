@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/fabio"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
@@ -229,7 +230,7 @@ func (o *tagObject) list(option string) (all []string) {
 	return all
 }
 
-func (o *tagObject) isTrue(option string) bool { return strings.EqualFold(o.get(option), "true") }
+func (o *tagObject) isTrue(option string) bool { return stabletext.EqualFold(o.get(option), "true") }
 
 // subOptions returns the options that start with prefix and a dot, keyed by the rest of their names.
 func (o *tagObject) subOptions(prefix string) map[string]string {
@@ -258,7 +259,7 @@ func parseTags(service string, tags []string) *tagParser {
 	for _, tag := range traefik.WithoutLeftovers(tags) {
 		key, value, _ := strings.Cut(tag, "=")
 		words := strings.Split(strings.TrimSpace(key), ".")
-		if !strings.EqualFold(words[0], "traefik") || len(words) < 2 {
+		if !stabletext.EqualFold(words[0], "traefik") || len(words) < 2 {
 			continue
 		}
 		if malformed := strings.ContainsAny(strings.TrimSpace(key), ": "); malformed && t.closeIfGuard(tag) {
@@ -271,17 +272,17 @@ func parseTags(service string, tags []string) *tagParser {
 
 // read parses one tag. words are the dot-separated parts of its key.
 func (t *tagParser) read(tag string, words []string, value string) {
-	kind := strings.ToLower(words[1])
+	kind := stabletext.ToLower(words[1])
 	switch {
 	case kind == "enable":
-		t.enable, t.enabled = tag, strings.EqualFold(value, "true")
+		t.enable, t.enabled = tag, stabletext.EqualFold(value, "true")
 	case kind == "http" && len(words) > 4:
 		t.readHTTP(tag, words[2:], value)
 	case kind == "tcp" || kind == "udp":
 		t.hasTCP = true
 		t.readStream(tag, words[1:], value)
 	case kind == "frontend" || kind == "backend" || kind == "port" || kind == "protocol":
-		t.readV1(tag, strings.ToLower(strings.Join(words[1:], ".")), value)
+		t.readV1(tag, stabletext.ToLower(strings.Join(words[1:], ".")), value)
 	default:
 		t.closeIfGuard(tag)
 	}
@@ -290,19 +291,19 @@ func (t *tagParser) read(tag string, words []string, value string) {
 // readHTTP parses a traefik.http tag. words are the object kind, the object name and the parts of the option.
 func (t *tagParser) readHTTP(tag string, words []string, value string) {
 	all := map[string]map[string]*tagObject{"routers": t.routers, "services": t.services,
-		"middlewares": t.middlewares}[strings.ToLower(words[0])]
+		"middlewares": t.middlewares}[stabletext.ToLower(words[0])]
 	if all == nil {
 		if !t.closeIfGuard(tag) {
 			t.ignore(tag, "only routers, services and middlewares are supported")
 		}
 		return
 	}
-	setOption(all, words[1], strings.ToLower(strings.Join(words[2:], ".")), tag, value)
+	setOption(all, words[1], stabletext.ToLower(strings.Join(words[2:], ".")), tag, value)
 }
 
 // setOption sets an option of the named object, which it creates if necessary.
 func setOption(all map[string]*tagObject, written, option, tag, value string) {
-	name := strings.ToLower(written)
+	name := stabletext.ToLower(written)
 	if all[name] == nil {
 		all[name] = &tagObject{name: written, tag: tag, options: map[string]string{}}
 	}
@@ -413,7 +414,7 @@ func (t *tagParser) addV1Middleware(tag, option, value string) {
 	var names []string
 	for _, kind := range []string{"ipallowlist", "auth", "basicauth", "redirectscheme", "redirectregex", "stripprefix",
 		"addprefix", "replacepath"} {
-		if name := t.service + "-" + kind; t.middlewares[strings.ToLower(name)] != nil {
+		if name := t.service + "-" + kind; t.middlewares[stabletext.ToLower(name)] != nil {
 			names = append(names, name)
 		}
 	}

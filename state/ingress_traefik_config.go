@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 
@@ -247,7 +248,7 @@ func (r *Routing) checkDefinitions(c *TraefikConfig) []string {
 }
 
 func tlsOptionsName(written string) string {
-	name, _, _ := strings.Cut(strings.ToLower(written), "@")
+	name, _, _ := strings.Cut(stabletext.ToLower(written), "@")
 	return cmp.Or(name, DefaultTLSOptions)
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 
@@ -35,7 +36,7 @@ func (t *tagParser) chain(names []string, depth int) (out []Middleware) {
 		case depth == maxChains || len(out) > maxMiddlewares || t.visits > maxVisits:
 			t.visits = maxVisits + 1
 			return append(out, t.missing(fmt.Sprintf("middleware %q: chains are nested too deeply", written)))
-		case strings.HasPrefix(strings.ToLower(written), "redirect-") && strings.HasSuffix(written, "@internal"):
+		case strings.HasPrefix(stabletext.ToLower(written), "redirect-") && strings.HasSuffix(written, "@internal"):
 			out = append(out, Middleware{Redirect: &RouteRedirect{Scheme: EntryHTTPS, Permanent: true}})
 		case g == nil:
 			out = append(out, t.undefined(undefinedMiddleware(written)))
@@ -51,7 +52,7 @@ func (t *tagParser) chain(names []string, depth int) (out []Middleware) {
 // find returns the named middleware, or nil. For the provider "file", a stored configuration takes precedence over the
 // service's own tags and the shared ones. For any other provider it comes last.
 func (t *tagParser) find(written string) *tagObject {
-	name, provider, _ := strings.Cut(strings.ToLower(written), "@")
+	name, provider, _ := strings.Cut(stabletext.ToLower(written), "@")
 	stored := t.lent.stored(storedMiddlewares, name)
 	if stored != nil && provider == "file" {
 		return stored
@@ -77,7 +78,7 @@ const (
 )
 
 func undefinedMiddleware(name string) string {
-	if strings.HasSuffix(strings.ToLower(name), "@file") {
+	if strings.HasSuffix(stabletext.ToLower(name), "@file") {
 		return fmt.Sprintf("middleware %q: %s", name, notStored)
 	}
 	return fmt.Sprintf("middleware %q: %s", name, notInTags)
@@ -240,7 +241,7 @@ func middlewareKinds() map[string]func(*tagObject) (Middleware, error) {
 			return m, requireOption(m.AddPrefix != "", "prefix")
 		},
 		"compress": func(g *tagObject) (Middleware, error) {
-			return Middleware{Compress: true}, requireOption(!strings.EqualFold(g.get("compress"), "false"), "=true")
+			return Middleware{Compress: true}, requireOption(!stabletext.EqualFold(g.get("compress"), "false"), "=true")
 		},
 		"chain": func(*tagObject) (Middleware, error) {
 			return Middleware{}, requireOption(false, "middlewares")
@@ -279,7 +280,7 @@ func requireOption(exists bool, option string) error {
 }
 
 func redirectScheme(g *tagObject) (m Middleware, err error) {
-	r := &RouteRedirect{Scheme: strings.ToLower(g.get("redirectscheme.scheme")),
+	r := &RouteRedirect{Scheme: stabletext.ToLower(g.get("redirectscheme.scheme")),
 		Permanent: g.isTrue("redirectscheme.permanent")}
 	if port := g.get("redirectscheme.port"); port != "" {
 		r.Port, err = strconv.Atoi(port)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // noBackend is the Route.Tags value of a router that only redirects. No endpoint has this tag.
@@ -25,7 +26,7 @@ type backend struct {
 // router has no usable target.
 func (t *tagParser) resolveBackend(g *tagObject, r *serviceRoute) bool {
 	written := g.get("service")
-	name, provider, _ := strings.Cut(strings.ToLower(written), "@")
+	name, provider, _ := strings.Cut(stabletext.ToLower(written), "@")
 	closeRoute := func(reason string) {
 		r.Middlewares = append(r.Middlewares, t.missing(fmt.Sprintf("router %q: service %q %s", g.name, written,
 			reason)))
@@ -38,7 +39,7 @@ func (t *tagParser) resolveBackend(g *tagObject, r *serviceRoute) bool {
 		return false
 	case !slices.Contains([]string{"", "nomad", "consulcatalog", "consul", "docker", "swarm"}, provider):
 		closeRoute("uses an unsupported provider")
-	case name == "" || t.services[name] != nil || strings.EqualFold(name, t.service):
+	case name == "" || t.services[name] != nil || stabletext.EqualFold(name, t.service):
 		return t.applyLoadBalancer(g, t.serviceOptions(name), r)
 	case t.backend != nil:
 		b := t.backend(name)
@@ -78,7 +79,7 @@ func (t *tagParser) applyLoadBalancer(g, s *tagObject, r *serviceRoute) bool {
 				truncate(option, maxNameBytes))))
 		}
 	}
-	r.OwnHost = strings.EqualFold(s.get(lb+"passhostheader"), "false")
+	r.OwnHost = stabletext.EqualFold(s.get(lb+"passhostheader"), "false")
 	if port := s.get(lb + "server.port"); port != "" {
 		n, err := strconv.Atoi(port)
 		if err != nil || n < 1 || n > 1<<16-1 {
@@ -87,7 +88,7 @@ func (t *tagParser) applyLoadBalancer(g, s *tagObject, r *serviceRoute) bool {
 		}
 		r.Port = n
 	}
-	if scheme := strings.ToLower(s.get(lb + "server.scheme")); scheme != "http" {
+	if scheme := stabletext.ToLower(s.get(lb + "server.scheme")); scheme != "http" {
 		r.Scheme = scheme
 	}
 	if cookie := s.subOptions(lb + "sticky"); s.isTrue(lb+"sticky") || len(cookie) > 0 && cookie["cookie"] != "false" {
@@ -108,11 +109,11 @@ func (b backends) add(j *Job, config *entrypoint.Config) {
 		}
 		t := parseTags(def.Name, tags)
 		for name, options := range t.services {
-			if old := b[name]; old == nil || old.options == nil || !strings.EqualFold(old.options.name, name) {
+			if old := b[name]; old == nil || old.options == nil || !stabletext.EqualFold(old.options.name, name) {
 				b[name] = &backend{service: def.Name, options: options}
 			}
 		}
-		if name := strings.ToLower(def.Name); b[name] == nil {
+		if name := stabletext.ToLower(def.Name); b[name] == nil {
 			b[name] = &backend{service: def.Name, options: t.serviceOptions("")}
 		}
 	})

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Lent holds the shared middlewares, by namespace and name. As in Traefik, a middleware that is defined in the tags of
@@ -71,11 +73,12 @@ func definingTags(config *IngressConfig, tags []string) (out []string) {
 }
 
 func isMiddlewareTag(tag string) bool {
-	return len(tag) > len(middlewareTagPrefix) && strings.EqualFold(tag[:len(middlewareTagPrefix)], middlewareTagPrefix)
+	return len(tag) > len(middlewareTagPrefix) &&
+		stabletext.EqualFold(tag[:len(middlewareTagPrefix)], middlewareTagPrefix)
 }
 
 func isDisableTag(tag string) bool {
-	return strings.EqualFold(strings.ReplaceAll(tag, " ", ""), "traefik.enable=false")
+	return stabletext.EqualFold(strings.ReplaceAll(tag, " ", ""), "traefik.enable=false")
 }
 
 // Lent returns the shared middlewares of all jobs. If several have the same name, the oldest job's wins.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 
@@ -81,7 +82,7 @@ func (r *Routing) hasService(namespace, name string) bool {
 func (s *Snapshot) isInternalHost(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
-		return strings.EqualFold(host, "localhost")
+		return stabletext.EqualFold(host, "localhost")
 	}
 	if ip = ip.Unmap(); !ip.IsGlobalUnicast() || s.PodRange().Contains(ip) {
 		return true
@@ -131,7 +132,7 @@ func (t *tagParser) resolveErrors(g *tagObject, e *RouteErrors, written string) 
 	if t.routing == nil {
 		return nil
 	}
-	name, provider, _ := strings.Cut(strings.ToLower(written), "@")
+	name, provider, _ := strings.Cut(stabletext.ToLower(written), "@")
 	owner, confined := t.ownerOf(g)
 	if s := t.lent.stored(storedServices, name); s != nil && (provider == "file" || provider == "" && g.stored) {
 		if confined { // its query could read any path of that server
@@ -152,8 +153,8 @@ func (t *tagParser) resolveErrors(g *tagObject, e *RouteErrors, written string) 
 	if b.options != nil {
 		const lb = "loadbalancer."
 		e.Target.Port, _ = strconv.Atoi(b.options.options[lb+"server.port"])
-		e.OwnHost = strings.EqualFold(b.options.options[lb+"passhostheader"], "false")
-		if strings.EqualFold(b.options.options[lb+"server.scheme"], EntryHTTPS) {
+		e.OwnHost = stabletext.EqualFold(b.options.options[lb+"passhostheader"], "false")
+		if stabletext.EqualFold(b.options.options[lb+"server.scheme"], EntryHTTPS) {
 			e.Target.URL, e.Target.TLS = "https://"+b.service, &RouteClientTLS{SkipVerify: true} // as for any backend
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 
@@ -18,7 +19,7 @@ const anyConnection = "HostSNI(`*`)"
 // readStream parses a traefik.tcp or traefik.udp tag. words are the protocol, the object kind, the object name and the
 // parts of the option.
 func (t *tagParser) readStream(tag string, words []string, value string) {
-	section := strings.ToLower(strings.Join(words[:min(len(words), 2)], "."))
+	section := stabletext.ToLower(strings.Join(words[:min(len(words), 2)], "."))
 	sections := []string{"tcp.routers", "tcp.services", "tcp.middlewares", "udp.routers", "udp.services"}
 	if len(words) < 4 || !slices.Contains(sections, section) {
 		if key := strings.Join(words, "."); traefik.KeyRestrictsAccess(key) {
@@ -33,7 +34,7 @@ func (t *tagParser) readStream(tag string, words []string, value string) {
 	if t.streams[section] == nil {
 		t.streams[section] = map[string]*tagObject{}
 	}
-	setOption(t.streams[section], words[2], strings.ToLower(strings.Join(words[3:], ".")), tag, value)
+	setOption(t.streams[section], words[2], stabletext.ToLower(strings.Join(words[3:], ".")), tag, value)
 }
 
 // streamRoutes returns the routes of the TCP and UDP routers.
@@ -158,7 +159,7 @@ func (t *tagParser) streamMiddlewares(g *tagObject) []Middleware {
 
 // findTCP returns the named TCP middleware from the service's own tags or a stored configuration, or nil.
 func (t *tagParser) findTCP(written string) *tagObject {
-	name, provider, _ := strings.Cut(strings.ToLower(written), "@")
+	name, provider, _ := strings.Cut(stabletext.ToLower(written), "@")
 	if own := t.streams["tcp.middlewares"][name]; own != nil && provider != "file" {
 		return own
 	}
@@ -185,13 +186,13 @@ func (t *tagParser) unknownStreamGuards(g *tagObject) []Middleware {
 func (t *tagParser) streamService(network string, g *tagObject, r *Route) error {
 	const lb = "loadbalancer."
 	services := t.streams[network+".services"]
-	name, provider, _ := strings.Cut(strings.ToLower(g.get("service")), "@")
+	name, provider, _ := strings.Cut(stabletext.ToLower(g.get("service")), "@")
 	if name == "" && len(services) == 1 {
 		name = sortedKeys(services)[0]
 	}
 	s := services[name]
 	switch {
-	case provider == "file" || s == nil && name != "" && !strings.EqualFold(name, t.service):
+	case provider == "file" || s == nil && name != "" && !stabletext.EqualFold(name, t.service):
 		return fmt.Errorf("service %q is not defined in the same tags", g.get("service"))
 	case s == nil:
 		return nil

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // defaultsFor returns Job.Defaults for the version of a job that follows old, which may be nil. A new job gets only
@@ -102,7 +103,7 @@ func (j *Job) DefaultHostname(g *TaskGroup, a *Alloc) string {
 		suffix = fmt.Sprintf("%.8s", a.NodeID)
 	}
 
-	label := strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
+	label := strings.Join(strings.FieldsFunc(stabletext.ToLower(name), func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < '0' || r > '9')
 	}), "-")
 	if label == "" || len(label)+1+len(suffix) > maxLabel {

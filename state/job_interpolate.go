@@ -5,6 +5,8 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // ServiceVariables returns a lookup function for the variables in a service of a task, or of the group if task is "".
@@ -184,7 +186,7 @@ func (j *Job) MetaVariables(g *TaskGroup, t *Task) map[string]string {
 		maps.Copy(all, t.Meta)
 	}
 	keys := sortedKeys(all)
-	for _, change := range []func(string) string{strings.ToUpper, strings.Clone} {
+	for _, change := range []func(string) string{stabletext.ToUpper, strings.Clone} {
 		for _, allowed := range "_." {
 			for _, key := range keys {
 				env["META_"+change(envNameWith(key, allowed))] = all[key]

@@ -2,9 +2,10 @@ package state
 
 import (
 	"bytes"
-	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // metaVariable returns what MetaVariables has for META_name, without building all the others.
@@ -43,10 +44,10 @@ func metaRank(key, name string) int {
 		return 4
 	case name == safe:
 		return 3
-	case !strings.EqualFold(name, withDots) && !strings.EqualFold(name, safe):
-	case name == strings.ToUpper(withDots):
+	case !stabletext.EqualFold(name, withDots) && !stabletext.EqualFold(name, safe):
+	case name == stabletext.ToUpper(withDots):
 		return 2
-	case name == strings.ToUpper(safe):
+	case name == stabletext.ToUpper(safe):
 		return 1
 	}
 	return 0

@@ -3,7 +3,6 @@ package state
 import (
 	"encoding/json"
 	"math"
-	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strconv"
@@ -11,6 +10,8 @@ import (
 	"unicode"
 
 	version "github.com/hashicorp/go-version"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // constraints checks operators and their operands. Interpolated values are not checked, because they depend on the
@@ -59,7 +60,7 @@ func (v validation) regexp(field, expr string, interpolated bool) {
 		v.errorf(field, "a regular expression must be at most %d bytes, got %d", maxRegexpBytes, len(expr))
 		return
 	}
-	if _, err := regexp.Compile(expr); err != nil && !interpolated {
+	if _, err := stabletext.ParseRegexp(expr); err != nil && !interpolated {
 		v.errorf(field, "%q is not a valid regular expression: %v", expr, err)
 	}
 }
@@ -173,7 +174,7 @@ func regexpCost(pattern string, bytes int) int {
 		classCost = 20_000  // per Unicode class
 		foldCost  = 500_000 // per case-insensitive non-ASCII range; the parser visits each character
 	)
-	cost := classCost * strings.Count(strings.ToLower(pattern), `\p`)
+	cost := classCost * strings.Count(stabletext.ToLower(pattern), `\p`)
 	wide := strings.Contains(pattern, `\x{`) ||
 		strings.ContainsFunc(pattern, func(r rune) bool { return r > unicode.MaxASCII })
 	if wide && strings.Contains(pattern, "(?") {
@@ -181,14 +182,14 @@ func regexpCost(pattern string, bytes int) int {
 	}
 	// Assume the worst for a pattern that cannot be parsed here, because interpolation could make it expensive.
 	steps := len(pattern) * (1 + 1000*min(1, strings.Count(pattern, "{")-strings.Count(pattern, "${")))
-	if re, err := syntax.Parse(pattern, syntax.Perl); err == nil {
+	if re, err := stabletext.ParseRegexp(pattern); err == nil {
 		if program, err := syntax.Compile(re.Simplify()); err == nil {
 			steps = len(program.Inst)
 		}
 	} else if !strings.Contains(pattern, "${") {
 		steps = len(pattern) // validation rejects it anyway
 	}
-	if strings.Contains(strings.ToLower(pattern), `\p`) {
+	if strings.Contains(stabletext.ToLower(pattern), `\p`) {
 		bytes += classCost / 10 // the compiler may copy the class for each step
 	}
 	return cost + steps*bytes

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Expressions such as ${meta.x} are evaluated on the node. The checks here therefore accept only what is safe whatever
@@ -63,7 +64,7 @@ func describeOption(key string, v any) string {
 
 // confined reports whether a value of a container option, or one element of a list, gives no access to the node.
 func confined(key string, v any) bool {
-	text := strings.ToLower(strings.TrimSpace(fmt.Sprint(v)))
+	text := stabletext.ToLower(strings.TrimSpace(fmt.Sprint(v)))
 	switch key {
 	case "privileged":
 		return text == "false"
@@ -101,7 +102,7 @@ func readsNoHostPath(key string, v any) bool {
 
 // mayStartWith reports whether a value can have one of the prefixes once its expressions are evaluated.
 func mayStartWith(v any, prefixes ...string) bool {
-	literal, _, variable := strings.Cut(strings.ToLower(strings.TrimSpace(fmt.Sprint(v))), "${")
+	literal, _, variable := strings.Cut(stabletext.ToLower(strings.TrimSpace(fmt.Sprint(v))), "${")
 	return slices.ContainsFunc(prefixes, func(prefix string) bool {
 		return strings.HasPrefix(literal, prefix) || variable && strings.HasPrefix(prefix, literal)
 	})

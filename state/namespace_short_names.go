@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Values of Namespace.Origin.
@@ -44,7 +44,7 @@ func byDNSPrecedence(a, b *Namespace) int {
 			return 0
 		case n.Origin == originUser:
 			return 3
-		case n.Name != strings.ToLower(n.Name):
+		case n.Name != stabletext.ToLower(n.Name):
 			return 2
 		}
 		return 1
@@ -58,7 +58,7 @@ func byDNSPrecedence(a, b *Namespace) int {
 func (s *Snapshot) AmbiguousNamespaces() (names []string) {
 	all, taken := s.lowerCaseNamespaces(), map[string]bool{}
 	for _, n := range slices.SortedStableFunc(s.Namespaces(), byDNSPrecedence) {
-		lower := strings.ToLower(n.Name)
+		lower := stabletext.ToLower(n.Name)
 		trusted, creatorUnknown := n.MayShadowPublicNames(), n.Origin == "" && n.ShortNames == nil
 		caseVariant := taken[lower] && (!trusted || creatorUnknown)
 		if caseVariant || !trusted && joinsTwo(lower, all) {
@@ -72,7 +72,7 @@ func (s *Snapshot) AmbiguousNamespaces() (names []string) {
 func (s *Snapshot) lowerCaseNamespaces() map[string]bool {
 	all := map[string]bool{}
 	for n := range s.Namespaces() {
-		all[strings.ToLower(n.Name)] = true
+		all[stabletext.ToLower(n.Name)] = true
 	}
 	return all
 }
@@ -93,7 +93,7 @@ func (s *Snapshot) checkDistinctInDNS(name string) error {
 		return nil
 	}
 
-	lower, existing := strings.ToLower(name), s.lowerCaseNamespaces()
+	lower, existing := stabletext.ToLower(name), s.lowerCaseNamespaces()
 	ambiguous := existing[lower] || joinsTwo(lower, existing)
 
 	existing[lower] = true

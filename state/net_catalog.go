@@ -3,7 +3,8 @@ package state
 import (
 	"maps"
 	"slices"
-	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // NetCatalog describes the instances of a service to templates, beyond what is needed to send traffic to them.
@@ -159,7 +160,7 @@ func (b *catalogBuilder) details(o *Offer, e *Endpoint) InstanceDetails {
 	v := o.Service
 	d := InstanceDetails{JobID: o.JobID, Group: o.TaskGroup, Task: v.TaskName, PortLabel: v.PortLabel}
 	d.Ordered = b.snap.Ordered(o.Alloc)
-	d.InSubdomain = strings.EqualFold(o.Group.network().Subdomain, v.Name)
+	d.InSubdomain = stabletext.EqualFold(o.Group.network().Subdomain, v.Name)
 	if v.Weights != nil {
 		d.Weight, d.Warned = v.Weights.Passing, v.Weights.Warning
 	}

@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // exposedPort returns the port of a service whose routes name none, or 0. Like Traefik, it picks the lowest TCP port
@@ -42,7 +44,7 @@ func (j *Job) usesExposedPort(g *TaskGroup, s *Service) bool {
 // routesWithoutPort reports whether a service may have HTTP or TCP routes, and no tag sets their port.
 func (s *Service) routesWithoutPort() bool {
 	has := func(part string) bool {
-		return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.Contains(strings.ToLower(t), part) })
+		return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.Contains(stabletext.ToLower(t), part) })
 	}
 
 	routed := s.Ingress != nil || has(".http.routers.") || has(".tcp.routers.") || has("traefik.enable=true")

@@ -2,7 +2,8 @@ package state
 
 import (
 	"slices"
-	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // KubernetesDomain is the domain in which Kubernetes names a service SERVICE.NAMESPACE.
@@ -75,5 +76,5 @@ func (s *Snapshot) hostname(o *Offer) string {
 	if !isServiceName(name) {
 		return ""
 	}
-	return strings.ToLower(name)
+	return stabletext.ToLower(name)
 }

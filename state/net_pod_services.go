@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // In Kubernetes, a Service is not part of the pod template. The service blocks of a group with a Pod therefore apply to
@@ -154,7 +156,7 @@ func (b *catalogBuilder) addPodPort(def *Service, listen int) {
 	}
 
 	const protocols = 2
-	for _, name := range strings.SplitN(strings.ToLower(names), " ", protocols) {
+	for _, name := range strings.SplitN(stabletext.ToLower(names), " ", protocols) {
 		if p := (PodServicePort{name, listen}); listen != 0 && !slices.Contains(b.catalog.Ports, p) {
 			b.catalog.Ports = append(b.catalog.Ports, p)
 			b.sum.texts(name, strconv.Itoa(listen))
@@ -169,7 +171,7 @@ func (b *catalogBuilder) endpointName(o *Offer) string {
 		return b.snap.hostname(o)
 	}
 	if o.Group.Pod == nil {
-		inSubdomain := strings.EqualFold(o.Group.network().Subdomain, o.Service.Name)
+		inSubdomain := stabletext.EqualFold(o.Group.network().Subdomain, o.Service.Name)
 		if outdatedPod := b.catalog.OfPods && inSubdomain; b.headless || outdatedPod {
 			return b.snap.hostname(o)
 		}
@@ -177,7 +179,7 @@ func (b *catalogBuilder) endpointName(o *Offer) string {
 	}
 
 	name := interpolate(o.Group.Pod.DNSName, o.tagVariables(b.snap, b.snap.Node(o.NodeID)))
-	host, inSubdomain := strings.CutSuffix(strings.ToLower(name), "."+strings.ToLower(o.Service.Name))
+	host, inSubdomain := strings.CutSuffix(stabletext.ToLower(name), "."+stabletext.ToLower(o.Service.Name))
 	if !inSubdomain || !isServiceName(host) {
 		return ""
 	}

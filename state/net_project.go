@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Keys of Service.Meta that describe a service of a Compose project. They are metadata rather than fields, so that
@@ -48,7 +49,7 @@ func (s *Snapshot) netScope(namespace, job string, def *Service) *NetScope {
 	scope := &NetScope{Networks: map[string][]string{}, Since: j.CreateIndex, Legacy: def.Meta[MetaScoped] == ""}
 	for key, names := range def.Meta {
 		if network, found := strings.CutPrefix(key, MetaNetworkPrefix); found {
-			scope.Networks[network] = strings.Fields(strings.ToLower(names))
+			scope.Networks[network] = strings.Fields(stabletext.ToLower(names))
 		}
 	}
 	return scope

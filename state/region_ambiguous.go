@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/fabio"
 )
 
@@ -94,7 +95,7 @@ func (s *Snapshot) exportsOf(o *Offer) string {
 // mayDeclareRoute reports whether a tag is part of a route, whatever the prefix of Traefik's tags is. An enabled
 // service without routers has the default rule.
 func mayDeclareRoute(tag string) bool {
-	key, value, _ := strings.Cut(strings.ToLower(tag), "=")
+	key, value, _ := strings.Cut(stabletext.ToLower(tag), "=")
 	enables := strings.HasSuffix(strings.TrimSpace(key), ".enable") && strings.TrimSpace(value) == "true"
 	return enables || strings.Contains(key, ".routers.") || fabio.IsTag(tag)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Recovery lets a backup include the cluster's keys, members and ACLs without exposing them. Once a cluster has a key,
@@ -61,14 +62,14 @@ func formatRecoveryCode(secret []byte) string {
 	if secret == nil {
 		return ""
 	}
-	text := strings.ToLower(base32.StdEncoding.EncodeToString(secret))
+	text := stabletext.ToLower(base32.StdEncoding.EncodeToString(secret))
 	return recoveryPrefix + string(bytes.Join(slices.Collect(slices.Chunk([]byte(text), 8)), []byte("-")))
 }
 
 // parseRecoveryCode parses a recovery code, ignoring case and white space.
 func parseRecoveryCode(code string) ([]byte, error) {
-	text, ok := strings.CutPrefix(strings.ToLower(strings.Join(strings.Fields(code), "")), recoveryPrefix)
-	secret, err := base32.StdEncoding.DecodeString(strings.ToUpper(strings.ReplaceAll(text, "-", "")))
+	text, ok := strings.CutPrefix(stabletext.ToLower(strings.Join(strings.Fields(code), "")), recoveryPrefix)
+	secret, err := base32.StdEncoding.DecodeString(stabletext.ToUpper(strings.ReplaceAll(text, "-", "")))
 	if !ok || err != nil || len(secret) != RecoverySecretSize {
 		return nil, fmt.Errorf("malformed recovery code: expected %s and four groups of eight letters and digits, as "+
 			"printed by `drover operator recovery-code`: %w", recoveryPrefix, ErrInvalid)

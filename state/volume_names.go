@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Placeholders in the Source of a named volume whose name is interpolated. Docker's volume names contain neither.
@@ -174,7 +175,7 @@ func (x taskVariables) meta(key string) string {
 		}
 		var matches []string
 		for k := range meta {
-			if strings.ToUpper(k) == key {
+			if stabletext.ToUpper(k) == key {
 				matches = append(matches, k)
 			}
 		}

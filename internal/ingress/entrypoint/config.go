@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 const (
@@ -40,7 +42,7 @@ func (c *Config) Find(name string) *EntryPoint {
 // Resolve returns the entry point that a router means by a name, or nil. The customary names of ports 80 and 443 that
 // are not configured themselves follow http or web, and https or websecure.
 func (c *Config) Resolve(name string) *EntryPoint {
-	name = strings.ToLower(name)
+	name = stabletext.ToLower(name)
 	if e := c.Find(name); e != nil {
 		return e
 	}

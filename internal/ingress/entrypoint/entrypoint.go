@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // The names and ports of the built-in entry points.
@@ -39,7 +41,7 @@ type EntryPoint struct {
 
 // Class returns HTTP or HTTPS if name is a customary name for port 80 or 443, and otherwise "".
 func Class(name string) string {
-	switch strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(name), "-", ""), "_", "") {
+	switch strings.ReplaceAll(strings.ReplaceAll(stabletext.ToLower(name), "-", ""), "_", "") {
 	case "web", "http", "insecure", "webinsecure", "80":
 		return HTTP
 	case "websecure", "https", "secure", "webs", "webtls", "ssl", "tls", "443":
@@ -95,7 +97,7 @@ func CheckName(name string) error {
 // normalized returns a validated copy of the entry point in the form in which it is stored.
 func (e EntryPoint) normalized() (EntryPoint, error) {
 	const dnsPort = 53
-	e.Name, e.Redirect, e.BuiltIn = strings.ToLower(e.Name), strings.ToLower(e.Redirect), false
+	e.Name, e.Redirect, e.BuiltIn = stabletext.ToLower(e.Name), stabletext.ToLower(e.Redirect), false
 	if err := CheckName(e.Name); err != nil {
 		return e, err
 	}

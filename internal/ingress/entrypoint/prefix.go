@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // DefaultPrefix is the tag prefix that is always read.
@@ -61,7 +62,7 @@ func (c *Config) TagPrefixes() []TagPrefix {
 // WithPrefix returns the configuration with a tag prefix added or replaced.
 func (c *Config) WithPrefix(p TagPrefix) (*Config, error) {
 	const maxRule = 1024
-	p.Name, p.EntryPoint = strings.TrimSuffix(strings.ToLower(p.Name), "."), strings.ToLower(p.EntryPoint)
+	p.Name, p.EntryPoint = strings.TrimSuffix(stabletext.ToLower(p.Name), "."), stabletext.ToLower(p.EntryPoint)
 	if err := CheckName(p.Name); err != nil {
 		return nil, err
 	}
@@ -108,7 +109,7 @@ func (c *Config) Split(tags []string) (sets []TagSet) {
 		set, trimmed := &sets[0], strings.TrimSpace(tag)
 		for i := 1; i < len(sets); i++ { // a longer prefix sorts after the prefixes that it extends
 			if dotted := sets[i].Prefix.Name + "."; len(trimmed) > len(dotted) &&
-				strings.EqualFold(trimmed[:len(dotted)], dotted) {
+				stabletext.EqualFold(trimmed[:len(dotted)], dotted) {
 				set = &sets[i]
 			}
 		}
@@ -138,7 +139,7 @@ var enableTag = sync.OnceValue(func() *regexp.Regexp {
 func (c *Config) UnknownPrefixes(tags []string) (names []string) {
 	for _, tag := range c.Split(tags)[0].Tags {
 		for _, pattern := range []*regexp.Regexp{routerTag(), enableTag()} {
-			if m := pattern.FindStringSubmatch(strings.ToLower(tag)); m != nil && m[1] != DefaultPrefix {
+			if m := pattern.FindStringSubmatch(stabletext.ToLower(tag)); m != nil && m[1] != DefaultPrefix {
 				names = append(names, m[1])
 			}
 		}

@@ -1,6 +1,10 @@
 package entrypoint
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
+)
 
 const scopePrefix = "drover.entrypoint-scope="
 
@@ -15,5 +19,5 @@ func ParseScopeTag(tag string) (name, scope string, ok bool) {
 		return "", "", false
 	}
 	scope, name, _ = strings.Cut(value, "/")
-	return strings.ToLower(name), scope, name != "" && scope != ""
+	return stabletext.ToLower(name), scope, name != "" && scope != ""
 }

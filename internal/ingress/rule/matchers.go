@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/net/idna"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // matcher is a function of the rule language, such as Host.
@@ -42,10 +42,10 @@ func matchers() []matcher {
 
 func findMatcher(name string) (matcher, error) {
 	all := matchers()
-	if i := slices.IndexFunc(all, func(m matcher) bool { return strings.EqualFold(m.name, name) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(m matcher) bool { return stabletext.EqualFold(m.name, name) }); i >= 0 {
 		return all[i], nil
 	}
-	if strings.HasPrefix(strings.ToLower(name), "hostsni") {
+	if strings.HasPrefix(stabletext.ToLower(name), "hostsni") {
 		return matcher{}, fmt.Errorf("%s is a TCP matcher, but this is an HTTP rule: use Host", name)
 	}
 	var names []string
@@ -81,7 +81,7 @@ func ParseHost(text string) (string, error) {
 	case name == "" || strings.ContainsAny(name, "/ {"):
 		return "", fmt.Errorf("%q is not a host name, such as www.example.com", text)
 	case strings.ContainsFunc(name, func(r rune) bool { return r > 127 }):
-		ascii, err := idna.Lookup.ToASCII(strings.TrimPrefix(plain, "."))
+		ascii, err := stabletext.HostToASCII(strings.TrimPrefix(plain, "."))
 		if err != nil {
 			return "", fmt.Errorf("%q is not a host name: %w", text, err)
 		}
@@ -163,7 +163,7 @@ func pathMatcher(end string, equal func(actual, want string) bool) func([]string
 
 func buildMethod(values []string, _ *int) (*node, error) {
 	return &node{match: func(r *request) bool {
-		return slices.ContainsFunc(values, func(m string) bool { return strings.EqualFold(m, r.Method) })
+		return slices.ContainsFunc(values, func(m string) bool { return stabletext.EqualFold(m, r.Method) })
 	}}, requireValues(values)
 }
 

@@ -4,6 +4,8 @@ import (
 	"regexp/syntax"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // RequestHost returns the value of a Host header as rules see it: in lower case, without a port or a trailing dot.
@@ -24,7 +26,7 @@ func (r *Rule) Patterns() []string { return r.root.patterns() }
 
 func (n *node) patterns() (all []string) {
 	for _, text := range n.hostRegexps {
-		re, err := syntax.Parse(text, syntax.Perl)
+		re, err := stabletext.ParseRegexp(text)
 		if err != nil {
 			continue
 		}

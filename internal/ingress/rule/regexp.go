@@ -7,6 +7,8 @@ import (
 	"regexp/syntax"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // maxProgram limits the total steps of a rule's regular expressions, because each byte of a request may cost that many.
@@ -88,7 +90,7 @@ func chargeBudget(text string, budget *int) error {
 	if err := checkParseCost(text); err != nil {
 		return err
 	}
-	re, err := syntax.Parse(text, syntax.Perl)
+	re, err := stabletext.ParseRegexp(text)
 	if err != nil {
 		return fmt.Errorf("%s is not a regular expression: %w", text, err)
 	}

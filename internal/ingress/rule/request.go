@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // request is an HTTP request as matchers see it. Expensive fields are computed on first use.
@@ -26,7 +28,7 @@ func normalizeHost(host string) string {
 		host = host[:colon]
 	}
 	host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
-	return strings.ToLower(strings.TrimSuffix(host, "."))
+	return stabletext.ToLower(strings.TrimSuffix(host, "."))
 }
 
 // matchPath returns the path that rules are matched against. It is decoded except for reserved characters, so %2F is
@@ -45,7 +47,7 @@ func matchPath(u *url.URL) string {
 		}
 		char, err := url.PathUnescape(escaped[i : i+3])
 		if err != nil || strings.Contains(reserved, char) {
-			char = strings.ToUpper(escaped[i : i+3])
+			char = stabletext.ToUpper(escaped[i : i+3])
 		}
 		b.WriteString(char)
 		i += 2

@@ -8,6 +8,8 @@ import (
 	"regexp/syntax"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // alpnHeader holds the application protocols in the request that stands for a connection.
@@ -33,7 +35,7 @@ func (n *node) namesHosts() bool {
 func findTCPMatcher(name string) (matcher, error) {
 	for _, m := range []matcher{{"HostSNI", buildHostSNI}, {"HostSNIRegexp", buildHostRegexp},
 		{"ClientIP", buildClientIP}, {"ALPN", buildALPN}} {
-		if strings.EqualFold(m.name, name) {
+		if stabletext.EqualFold(m.name, name) {
 			return m, nil
 		}
 	}
@@ -82,7 +84,7 @@ func (n *node) requiresDomain(accept func(domain string) bool) bool {
 
 // endings returns patterns, of which one describes the end of each match of a valid expression.
 func endings(text string) []string {
-	re, _ := syntax.Parse(text, syntax.Perl)
+	re, _ := stabletext.ParseRegexp(text)
 	all := enumerate(re)
 	if all == nil && re.Op == syntax.OpConcat {
 		all = sequences(re.Sub[len(re.Sub)-2:]) // such as a literal and $

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"hash"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Checksum is the expected checksum of a file.
@@ -52,7 +54,7 @@ func parseChecksum(text string) (Checksum, error) {
 		}
 		return Checksum{List: sum}, nil
 	}
-	sum = strings.ToLower(strings.TrimSpace(sum))
+	sum = stabletext.ToLower(strings.TrimSpace(sum))
 	if _, err := hex.DecodeString(sum); err != nil || typeByLength[len(sum)] == "" ||
 		typed && typeByLength[len(sum)] != kind {
 		return Checksum{}, fmt.Errorf("checksum must be sha256:, sha512:, sha1: or md5: followed by the full "+

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Kind specifies how a source is fetched.
@@ -143,7 +144,7 @@ func parseURL(source string) (Source, error) {
 	var s Source
 	text := source
 	if m := forcedKind.FindStringSubmatch(text); m != nil {
-		switch k := strings.ToLower(m[1]); k {
+		switch k := stabletext.ToLower(m[1]); k {
 		case "git", "file", "http":
 			s.Kind, text = Kind(k), m[2]
 		case "https":
@@ -295,7 +296,7 @@ func (s *Source) splitSubdir() error {
 
 // archiveOf returns the archive format indicated by the extension of name, or "" if it is not an archive.
 func archiveOf(name string) string {
-	name = strings.ToLower(name)
+	name = stabletext.ToLower(name)
 	for _, kind := range archives {
 		if strings.HasSuffix(name, "."+kind) {
 			return kind

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 const (
@@ -97,7 +98,7 @@ func (t *translator) use(kind, option, value string) {
 // checkOption closes the route or adds a warning if an option is not supported.
 func (t *translator) checkOption(key, value string) {
 	guards := []string{"auth", "allow", "deny", "allowlist", "denylist", "whitelist", "blacklist", "basicauth"}
-	word, _, _ := strings.Cut(strings.ToLower(key), ":")
+	word, _, _ := strings.Cut(stabletext.ToLower(key), ":")
 	protocols := []string{"http", "https", "grpc", "grpcs", "tcp", "tcp+sni", "https+tcp+sni"}
 	switch {
 	case key == "proto" && !slices.Contains(protocols, value):
@@ -114,7 +115,7 @@ func (t *translator) checkOption(key, value string) {
 // source translates host:port/path, in which every part is optional.
 func (t *translator) source(source string) error {
 	host, path, _ := strings.Cut(source, "/")
-	host, portText, hasPort := strings.Cut(strings.ToLower(host), ":")
+	host, portText, hasPort := strings.Cut(stabletext.ToLower(host), ":")
 	port, err := strconv.ParseUint(portText, 10, 16)
 	switch {
 	case source == "" || strings.Contains(source, "`"):

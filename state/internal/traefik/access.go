@@ -5,17 +5,18 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // KeyRestrictsAccess reports whether the key of an unrecognized tag looks like an attempt to restrict access.
 func KeyRestrictsAccess(key string) bool {
-	words := strings.FieldsFunc(strings.ToLower(key), func(r rune) bool { return strings.ContainsRune(".: ", r) })
+	words := strings.FieldsFunc(stabletext.ToLower(key), func(r rune) bool { return strings.ContainsRune(".: ", r) })
 	restricts := slices.ContainsFunc(words, func(word string) bool {
 		return word == "auth" || resembles(word, "middlewares", "entrypoints", "basicauth", "digestauth", "forwardauth",
 			"whitelist", "whitelistsourcerange", "ipwhitelist", "ipallowlist", "ipstrategy", "allowedhosts",
 			"clientauth")
 	})
-	return restricts || strings.Contains(strings.ToLower(key), ".tls.options")
+	return restricts || strings.Contains(stabletext.ToLower(key), ".tls.options")
 }
 
 // RouterOptionRestrictsAccess reports whether a router option is unsupported and may restrict access.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Options reads the options of one middleware, whose names are in lower case. The first invalid value is kept in Err.
@@ -44,7 +46,7 @@ func (o *Options) List(option string) (all []string) {
 
 // Bool returns the value of a boolean option, or false if it is not set.
 func (o *Options) Bool(option string) bool {
-	value, err := strconv.ParseBool(strings.ToLower(cmp.Or(o.Text(option), "false")))
+	value, err := strconv.ParseBool(stabletext.ToLower(cmp.Or(o.Text(option), "false")))
 	if err != nil {
 		o.Failf("%s must be true or false", option)
 	}

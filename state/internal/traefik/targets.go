@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // Target is a server that a middleware sends requests to.
@@ -131,7 +133,7 @@ type ServiceHost struct {
 // web.prod.drover.internal. It does not treat web.prod as a service: a namespace called com could otherwise receive the
 // requests for example.com.
 func ParseServiceHost(host string) (h ServiceHost, ok bool) {
-	host = strings.TrimSuffix(strings.ToLower(host), ".")
+	host = strings.TrimSuffix(stabletext.ToLower(host), ".")
 	if inner, found := strings.CutSuffix(host, ".drover.internal"); found {
 		i := strings.LastIndexByte(inner, '.')
 		return ServiceHost{Name: inner[:max(i, 0)], Namespace: inner[i+1:]}, true

@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // TLSOptions are requirements on the TLS connection of a request. Numbers are those of package crypto/tls.
@@ -79,7 +81,7 @@ func ParseTLSOptions(o *Options, name string) *TLSOptions {
 }
 
 func lookUp[T any](o *Options, option, name string, values map[string]T) T {
-	value, known := values[strings.ToLower(name)]
+	value, known := values[stabletext.ToLower(name)]
 	if !known {
 		o.Failf("%s: unknown value %.64q", option, name)
 	}
@@ -94,7 +96,7 @@ func cipherSuites() map[string]uint16 {
 		"tls_fallback_scsv":                      tls.TLS_FALLBACK_SCSV,
 	}
 	for _, s := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
-		all[strings.ToLower(s.Name)] = s.ID
+		all[stabletext.ToLower(s.Name)] = s.ID
 	}
 	return all
 }

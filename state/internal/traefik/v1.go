@@ -3,6 +3,8 @@ package traefik
 import (
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/stabletext"
 )
 
 // TranslateV1 returns the current equivalent of a Traefik v1 option: its section, which is "services", "routers" or
@@ -41,7 +43,7 @@ func WithoutLeftovers(tags []string) []string {
 	startsWith := func(prefixes ...string) func(string) bool {
 		return func(tag string) bool {
 			return slices.ContainsFunc(prefixes, func(prefix string) bool {
-				return len(tag) >= len(prefix) && strings.EqualFold(tag[:len(prefix)], prefix)
+				return len(tag) >= len(prefix) && stabletext.EqualFold(tag[:len(prefix)], prefix)
 			})
 		}
 	}
