@@ -53,6 +53,7 @@ require (
 	github.com/miekg/dns v1.1.76
 	github.com/minio/minio-go/v7 v7.1.0 // 7.2 upgrades the TOML and semver libraries, which determine the output of templates
 	github.com/mitchellh/pointerstructure v1.2.1
+	github.com/moby/patternmatcher v0.6.1
 	github.com/moby/sys/mountinfo v0.8.0
 	github.com/moby/sys/signal v0.7.1
 	github.com/opencontainers/go-digest v1.0.0

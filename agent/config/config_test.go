@@ -318,7 +318,7 @@ func TestFileErrors(t *testing.T) {
 		"JSON syntax": {`{"name": }`, "a.hcl:1:10: "},
 		"deep":        {"name = " + strings.Repeat("[", 65), "nested deeper than 64"},
 		"huge":        {"# " + strings.Repeat("x", maxConfigBytes), "larger than"},
-		"binary":      {"\x00\x01\xff", "a.hcl:1:1: this is a binary file, not an agent configuration file"},
+		"binary":      {"\x00\x01\xff", "a.hcl:1:1: the text has a NUL byte"},
 		"Compose":     {"services:\n  web:\n", "a.hcl:1:1: this is a Compose file, not an agent configuration file"},
 		"job":         {"job \"x\" {\n}", "a.hcl:1:1: this is a job file, not an agent configuration"},
 		"Consul":      {`client_addr = "0.0.0.0"`, "a.hcl:1:1: this is a Consul configuration"},

@@ -32,21 +32,19 @@ func TestDecode(t *testing.T) {
 	const text = "a = \"ü€😀\"\n"
 	for name, data := range map[string]string{
 		"plain": text, "mark": "\ufeff" + text, "UTF-16": encodeUTF16(binary.LittleEndian, "\ufeff"+text),
-		"UTF-16BE":             encodeUTF16(binary.BigEndian, "\ufeff"+text),
-		"UTF-16LE without BOM": encodeUTF16(binary.LittleEndian, text),
-		"UTF-16BE without BOM": encodeUTF16(binary.BigEndian,
-			text),
-		"Windows": strings.ReplaceAll(text, "\n", "\r\n"), "old Mac": strings.ReplaceAll(text, "\n", "\r"),
+		"UTF-16BE": encodeUTF16(binary.BigEndian, "\ufeff"+text),
+		"Windows":  strings.ReplaceAll(text, "\n", "\r\n"), "old Mac": strings.ReplaceAll(text, "\n", "\r"),
 	} {
 		if got, diags := file.Decode([]byte(data)); string(got) != text || len(diags) > 0 {
 			t.Errorf("%s: got %q, %v", name, got, diags)
 		}
 	}
 	for data, want := range map[string]string{
-		"a = 1\nb = \"\xfc\"": "Invalid UTF-8: Save the file as UTF-8. The first invalid byte is 0xfc.",
+		"a = 1\nb = \"\xfc\"": "the text is not UTF-8: Save the file as UTF-8.",
 		"\x1f\x8b\x08\x00":    "This is a gzip archive, not a job file: Write one.",
-		"ab\x00\x00\x01":      "This is a binary file, not a job file: Write one.",
-		"\x7fELF\x02":         "This is an executable, not a job file: Write one.",
+		"a\x00=\x001\x00": "the text has a NUL byte, so it is binary or UTF-16 without a byte order mark: Save " +
+			"the file as UTF-8.",
+		"\x7fELF\x02": "This is an executable, not a job file: Write one.",
 	} {
 		if _, diags := file.Decode([]byte(data)); firstDiagnostic(diags) != want || len(diags) != 1 {
 			t.Errorf("%q: got %v, want %s", data, diags, want)

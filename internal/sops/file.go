@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/internal/textfile"
 )
 
 // MaxBytes limits the size of an encrypted file.
@@ -23,13 +23,19 @@ var (
 	errTooLarge = fmt.Errorf("an encrypted file is limited to %d MiB; split it", MaxBytes>>20)
 )
 
+// decoded returns as much of a file as is text. Decrypt reports the rest.
+func decoded(data []byte) []byte {
+	text, _ := textfile.Decode(data)
+	return text
+}
+
 // IsEncrypted reports whether text has a value that SOPS has encrypted. Its MAC is such a value, and a file that has
 // lost its metadata still counts.
-func IsEncrypted(text []byte) bool { return ciphertext.Match(hcltext.ToUTF8(text)) }
+func IsEncrypted(text []byte) bool { return ciphertext.Match(decoded(text)) }
 
 // EnvCiphertexts returns the encrypted values of an env file, without those in comments.
 func EnvCiphertexts(text []byte) (values []string) {
-	for line := range strings.Lines(string(hcltext.ToUTF8(text))) {
+	for line := range strings.Lines(string(decoded(text))) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
 			values = append(values, ciphertext.FindAllString(line, -1)...)
 		}
@@ -39,13 +45,14 @@ func EnvCiphertexts(text []byte) (values []string) {
 
 // IsYAML reports whether an encrypted file has the metadata of the YAML format.
 func IsYAML(text []byte) bool {
-	return bytes.Contains(append([]byte("\n"), hcltext.ToUTF8(text)...), []byte("\nsops:"))
+	return bytes.Contains(append([]byte("\n"), decoded(text)...), []byte("\nsops:"))
 }
 
 // Decrypt returns what `sops decrypt` prints for a file. The content determines the format, so that names such as
 // .env.enc work. The name only tells JSON from binary, and starts the errors.
 func (k *Keys) Decrypt(name string, text []byte) (plain []byte, err error) {
-	switch text = hcltext.ToUTF8(text); {
+	switch text, err = textfile.Decode(text); {
+	case err != nil:
 	case len(text) > MaxBytes:
 		err = errTooLarge
 	case dotenvMetadata.Match(text):

@@ -10,6 +10,8 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
+
+	"github.com/drover-io/drover/internal/textfile"
 )
 
 const (
@@ -95,7 +97,14 @@ func readKeyFile(name string) ([]byte, error) {
 	}
 	defer f.Close() // read-only
 
-	return io.ReadAll(io.LimitReader(f, maxKeyFileBytes))
+	data, err := io.ReadAll(io.LimitReader(f, maxKeyFileBytes))
+	if err != nil {
+		return nil, err
+	}
+	if data, err = textfile.Decode(data); err != nil {
+		return data, fmt.Errorf("%s: %w", name, err)
+	}
+	return data, nil
 }
 
 // dataKey decrypts the key of a file's values.

@@ -11,7 +11,6 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
-	"github.com/drover-io/drover/internal/hcltext"
 )
 
 // Source is the content of a Compose file and its name for errors.
@@ -121,9 +120,15 @@ type Note struct {
 func Convert(ctx context.Context, in Input) (*Result, error) {
 	in.Files = slices.Clone(in.Files)
 	for i := range in.Files {
-		in.Files[i].Text = hcltext.ToUTF8(in.Files[i].Text)
+		if err := in.Files[i].decode(); err != nil {
+			return nil, err
+		}
 	}
+	return in.convert(ctx)
+}
 
+// convert is like Convert for files that are decoded.
+func (in Input) convert(ctx context.Context) (*Result, error) {
 	v := newVariables(in.Apply)
 	p, err := in.load(ctx, v)
 	if err != nil {

@@ -109,10 +109,11 @@ func TestOneGroup(t *testing.T) {
 func TestBadInput(t *testing.T) {
 	const web = "services:\n  web:\n    image: nginx\n"
 	for text, want := range map[string]string{
-		"":                     "c.yml: the file is empty",
-		"  \n\n":               "c.yml: the file is empty",
-		"hello":                "c.yml: top-level object must be a mapping",
-		"\x00\x01\xff":         "c.yml: the file is not UTF-8 text, so it is not a Compose file",
+		"":       "c.yml: the file is empty",
+		"  \n\n": "c.yml: the file is empty",
+		"hello":  "c.yml: top-level object must be a mapping",
+		"\x00\x01\xff": "c.yml: line 1, column 1: the text has a NUL byte, so it is binary or UTF-16 " +
+			"without a byte order mark; save the file as UTF-8",
 		"services: {}\n":       "c.yml: no services are defined",
 		"job \"web\" {\n}\n":   "c.yml: this is already a job file; run it: drover job run c.yml",
 		"FROM golang\nRUN x\n": "c.yml: this is a Dockerfile, not a Compose file",

@@ -7,17 +7,15 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/task/varitem"
+	"github.com/drover-io/drover/internal/textfile"
 )
 
 // ReadEnv reads files as Compose reads a service's env_file; later ones take precedence. environ has the format of
@@ -50,7 +48,7 @@ const maxInsertedBytes = 16 << 20
 
 // normalizeEnv returns an env file in UTF-8, with line ends that the library knows.
 func normalizeEnv(saved []byte) []byte {
-	text := hcltext.ToUTF8(saved)
+	text, _ := textfile.Decode(saved) // readEnv reports the error
 	if lines := bytes.TrimRight(text, "\r\n"); bytes.ContainsRune(lines, '\r') && !bytes.ContainsRune(lines, '\n') {
 		return bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}
@@ -59,6 +57,10 @@ func normalizeEnv(saved []byte) []byte {
 
 // readEnv adds the values of an env file to env. References are resolved by lookup, and then in env.
 func (s Source) readEnv(format string, env map[string]string, lookup dotenv.LookupFn) error {
+	if err := s.decode(); err != nil {
+		return err
+	}
+
 	text, inserted := normalizeEnv(s.Text), 0
 	limited := func(name string) (string, bool) {
 		value, found := lookup(name)
@@ -82,18 +84,17 @@ func (s Source) readEnv(format string, env map[string]string, lookup dotenv.Look
 	if err != nil {
 		return withoutEnvLine(err)
 	}
-	return s.checkEnv(env, utf8.Valid(text))
+	return s.checkEnv(env)
 }
 
 // checkEnv rejects what no service could receive as it was meant.
-func (s Source) checkEnv(env map[string]string, isUTF8 bool) error {
+func (s Source) checkEnv(env map[string]string) error {
 	for _, name := range sorted(env) {
-		replaced := !isUTF8 && strings.ContainsRune(env[name], utf8.RuneError) // by the library
 		switch {
 		case name == "":
 			return fmt.Errorf("%s: a line has no name; write NAME=value", s.Name)
-		case replaced || !varitem.IsText([]byte(env[name])):
-			return fmt.Errorf("%s: the value of %s is not text; save the file in UTF-8", s.Name, name)
+		case !varitem.IsText([]byte(env[name])):
+			return fmt.Errorf("%s: the value of %s is not text", s.Name, name)
 		}
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -16,16 +15,23 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/textfile"
 )
+
+// decode converts the file's text to UTF-8.
+func (s *Source) decode() (err error) {
+	if s.Text, err = textfile.Decode(s.Text); err != nil {
+		return fmt.Errorf("%s: %w", s.Name, err)
+	}
+	return nil
+}
 
 // check returns an error that names the file's kind if it is not a Compose file.
 func (s Source) check() error {
-	text := bytes.TrimPrefix(s.Text, []byte("\ufeff"))
+	text := s.Text
 	switch kind := hcltext.Kind(text); {
 	case len(bytes.TrimSpace(text)) == 0:
 		return fmt.Errorf("%s: the file is empty", s.Name)
-	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
-		return fmt.Errorf("%s: the file is not UTF-8 text, so it is not a Compose file", s.Name)
 	case sops.IsYAML(text) && sops.IsEncrypted(text):
 		return fmt.Errorf("%s: a Compose file cannot be encrypted with SOPS; move its secrets to an encrypted .env "+
 			"or env_file", s.Name)

@@ -98,6 +98,7 @@ func (e *includedEnv) prepareEntry(entry *yaml.Node, dir string, env types.Mappi
 			return false, err
 		}
 
+		// The library skips the byte order mark of UTF-8 itself.
 		if !bytes.Equal(plain, bytes.TrimPrefix(text, []byte("\ufeff"))) {
 			if envFiles[i], err = e.copy(plain); err != nil {
 				return false, err

@@ -20,7 +20,7 @@ func readRawEnv(r io.Reader, file string, vars map[string]string, lookup func(st
 	}
 
 	for i, line := range strings.Split(string(text), "\n") {
-		line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t\ufeff")
+		line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t\ufeff") // concatenated files keep their marks
 		if line == "" || line[0] == '#' {
 			continue
 		}

@@ -22,6 +22,10 @@ func ConvertStandalone(ctx context.Context, file Source, name string, defaultCap
 	if name == "" || name != loader.NormalizeProjectName(name) {
 		return nil, fmt.Errorf("invalid name %.100q: use lowercase letters, digits, hyphens and underscores", name)
 	}
+	if err := file.decode(); err != nil {
+		return nil, err
+	}
+
 	dir := path.Join(noDir, name)
 	in := Input{Files: []Source{file}, Dir: dir, JobDir: dir, DefaultCaps: defaultCaps}
 	if err := file.check(); err != nil {
@@ -30,7 +34,7 @@ func ConvertStandalone(ctx context.Context, file Source, name string, defaultCap
 	if err := in.checkSelfContained(file); err != nil {
 		return nil, err
 	}
-	return Convert(ctx, in)
+	return in.convert(ctx)
 }
 
 // standalone reports whether the input is that of ConvertStandalone.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/drover-io/drover/internal/host/subprocess"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/textfile"
 )
 
 const (
@@ -102,8 +103,11 @@ func fromDockerConfig(ctx context.Context, path, registry string) (user, secret 
 	if err != nil {
 		return "", "", err
 	}
+	if b, err = textfile.Decode(b); err != nil {
+		return "", "", fmt.Errorf("read %s: %w", path, err)
+	}
 	var c dockerConfig
-	if err := json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), &c); err != nil {
+	if err := json.Unmarshal(b, &c); err != nil {
 		return "", "", fmt.Errorf("read %s: not a valid Docker config file: %w", path, redactJSONError(err))
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.CredHelpers)) {

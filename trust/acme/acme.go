@@ -21,6 +21,7 @@ import (
 	"golang.org/x/crypto/acme"
 
 	"github.com/drover-io/drover/internal/ingress/hostname"
+	"github.com/drover-io/drover/internal/textfile"
 )
 
 // LetsEncrypt is the directory URL of the default CA.
@@ -220,6 +221,9 @@ func (a Authority) newTransport() (*http.Transport, error) {
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.CAFile != "" {
 		text, err := os.ReadFile(a.CAFile)
+		if err == nil {
+			text, err = textfile.Decode(text)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("ingress.acme.ca_file: %w", err)
 		}

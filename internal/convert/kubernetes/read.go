@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/internal/textfile"
 )
 
 const (
@@ -44,7 +44,7 @@ var (
 
 // IsManifest reports whether a file looks like Kubernetes objects in YAML or JSON. The file may have errors.
 func IsManifest(text []byte) bool {
-	text = hcltext.ToUTF8(text)
+	text, _ = textfile.Decode(text) // converting reports the error
 
 	// Jobs and exported variables in JSON may have these keys at a lower level.
 	var top struct{ APIVersion, Kind any }
@@ -66,8 +66,15 @@ func (c *converter) read() (objects []*object, complete bool) {
 			break
 		}
 
+		text, err := textfile.Decode(f.Text)
+		if bad, ok := errors.AsType[*textfile.Error](err); ok {
+			file.line = bad.Line
+			c.fail(file, bad.Cause, "save the file as UTF-8")
+			continue
+		}
+
 		// Concatenated files keep their byte order marks.
-		text := bytes.ReplaceAll(hcltext.ToUTF8(f.Text), []byte("\n\ufeff"), []byte("\n"))
+		text = bytes.ReplaceAll(text, []byte("\n\ufeff"), []byte("\n"))
 		if !versionKey.Match(text) && !objectKeys.Match(text) {
 			c.notes.Add(f.Name, "skipped, because it has no apiVersion")
 			continue

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,7 +37,12 @@ func IsConfigFile(name string) bool {
 
 // decode parses a file. moreDocuments reports whether a YAML file continues after its first document.
 func decode(name, text string) (root any, moreDocuments bool, err error) {
-	text = strings.TrimPrefix(text, "\ufeff") // some editors write a byte order mark
+	decoded, err := textfile.Decode([]byte(text))
+	if err != nil {
+		return nil, false, err
+	}
+	text = string(decoded)
+
 	isTOML := strings.EqualFold(path.Ext(name), ".toml")
 	for _, at := range action.FindAllStringIndex(text, -1) {
 		if controlAction.MatchString(text[at[0]:at[1]]) {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/zclconf/go-cty/cty"
@@ -92,17 +93,27 @@ func (r fileReader) read(p string) ([]byte, error) {
 	return data, err
 }
 
-// text returns the content of a text file, decoded in the same way as a job file.
+// text returns the content of a file unchanged, as Nomad does.
 func (r fileReader) text(p string) (string, error) {
 	data, err := r.read(p)
+	if err == nil && !utf8.Valid(data) {
+		return "", fmt.Errorf("%s is not UTF-8 text; save it as UTF-8, or use filebase64", values.Truncate(p))
+	}
+	return string(data), err
+}
+
+// template returns the content of a template, which is decoded like a job file.
+func (r fileReader) template(p string) ([]byte, error) {
+	data, err := r.read(p)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	text, diags := hcltext.File{Name: p}.Decode(data)
+
+	text, diags := hcltext.File{Name: p, Kind: "a template", Help: "Read it with filebase64."}.Decode(data)
 	if diags.HasErrors() {
-		return "", errors.New("the file is not UTF-8 text; use filebase64")
+		return nil, errors.New(strings.TrimSuffix(diags.Error(), "."))
 	}
-	return string(text), nil
+	return text, nil
 }
 
 func fileFunctions(cfg Config, all map[string]function.Function) map[string]function.Function {
@@ -238,7 +249,7 @@ func (r fileReader) templateFunction(render Renderer, all map[string]function.Fu
 		Params: []function.Parameter{{Name: "path", Type: cty.String}, {Name: "vars", Type: cty.DynamicPseudoType}},
 		Type:   function.StaticReturnType(cty.String),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
-			data, err := r.text(args[0].AsString())
+			data, err := r.template(args[0].AsString())
 			if err != nil {
 				return cty.UnknownVal(cty.String), err
 			}
@@ -249,7 +260,7 @@ func (r fileReader) templateFunction(render Renderer, all map[string]function.Fu
 			}
 			funcs := maps.Clone(all)
 			delete(funcs, "templatefile")
-			return render(args[0].AsString(), []byte(data), &hcl.EvalContext{Functions: funcs,
+			return render(args[0].AsString(), data, &hcl.EvalContext{Functions: funcs,
 				Variables: args[1].AsValueMap()})
 		},
 	})

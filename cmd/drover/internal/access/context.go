@@ -189,11 +189,11 @@ func setContext(a *cli.App, cmd *cobra.Command, name string, use bool) error {
 		return err
 	}
 	if a.Token == "-" {
-		data, err := a.ReadInput("-", cli.MaxContextFileSize)
+		text, err := a.ReadText("-", cli.MaxContextFileSize)
 		if err != nil {
 			return fmt.Errorf("read the token: %w", err)
 		}
-		a.Token = cli.FirstLine(string(data))
+		a.Token = cli.FirstLine(text)
 	}
 	unlock, err := a.LockContexts()
 	if err != nil {

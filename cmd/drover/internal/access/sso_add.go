@@ -93,11 +93,11 @@ func (f *issuerFlags) request(ctx context.Context, a *cli.App) (*api.SSOIssuerRe
 	}
 
 	if f.caFile != "" {
-		pem, err := a.ReadInput(f.caFile, maxIssuerInput)
+		pem, err := a.ReadText(f.caFile, maxIssuerInput)
 		if err != nil {
 			return nil, fmt.Errorf("--issuer-ca-cert: %w", err)
 		}
-		req.CACert = string(pem)
+		req.CACert = pem
 	}
 	if !f.secretFromStdin {
 		return req, nil

@@ -77,8 +77,7 @@ func settingsRequest(a *cli.App, fs *pflag.FlagSet, args []string) (*api.BackupS
 		if path == "" {
 			return "", nil
 		}
-		data, err := a.ReadInput(fmt.Sprint(path), api.DefaultMaxBody/2)
-		return string(data), err
+		return a.ReadText(fmt.Sprint(path), api.DefaultMaxBody/2)
 	}
 
 	err := errors.Join(

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -154,14 +153,14 @@ func (a *App) ReadContext(name string) (SavedContext, error) {
 		return SavedContext{}, err
 	}
 	c := SavedContext{Name: name}
-	data, err := a.ReadInput(path, MaxContextFileSize)
+	text, err := a.ReadText(path, MaxContextFileSize)
 	if errors.Is(err, os.ErrNotExist) {
 		return c, a.ContextNotFound(name)
 	}
 	if err != nil {
 		return c, fmt.Errorf("read context %s: %w", name, err)
 	}
-	if err := json.Unmarshal(bytes.TrimPrefix(data, []byte(byteOrderMark)), &c); err != nil {
+	if err := json.Unmarshal([]byte(text), &c); err != nil {
 		return c, fmt.Errorf("read context %s: %s: %w; fix the file, or delete it with `drover context delete %s`",
 			name, path, err, name)
 	}
@@ -214,14 +213,14 @@ func (a *App) CurrentContext() (string, error) {
 	if a.ConfigDir() == "" {
 		return "", nil
 	}
-	data, err := a.ReadInput(filepath.Join(a.ConfigDir(), "current-context"), MaxContextFileSize)
+	text, err := a.ReadText(filepath.Join(a.ConfigDir(), "current-context"), MaxContextFileSize)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("read the current context: %w", err)
 	}
-	return strings.TrimSpace(strings.TrimPrefix(string(data), byteOrderMark)), nil
+	return strings.TrimSpace(text), nil
 }
 
 // SetCurrentContext sets the name that CurrentContext returns.

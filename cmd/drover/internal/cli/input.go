@@ -5,10 +5,9 @@ import (
 	"io"
 	"os"
 	"strings"
-)
 
-// byteOrderMark is written by some editors at the start of a file.
-const byteOrderMark = "\ufeff"
+	"github.com/drover-io/drover/internal/textfile"
+)
 
 // ReadInput reads at most limit bytes from a file, or from standard input if path is "-".
 func (a *App) ReadInput(path string, limit int64) ([]byte, error) {
@@ -18,25 +17,48 @@ func (a *App) ReadInput(path string, limit int64) ([]byte, error) {
 	return readInput(a.In, path, limit)
 }
 
-func readInput(stdin io.Reader, path string, limit int64) ([]byte, error) {
-	in, name := stdin, "standard input"
+// ReadText is like ReadInput, but decodes the input with package textfile.
+func (a *App) ReadText(path string, limit int64) (string, error) {
+	data, err := a.ReadInput(path, limit)
+	if err != nil {
+		return "", err
+	}
+	return decodeInput(path, data)
+}
+
+func decodeInput(path string, data []byte) (string, error) {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", inputName(path), err)
+	}
+	return string(text), nil
+}
+
+func inputName(path string) string {
+	if path == "-" {
+		return "standard input"
+	}
+	return path
+}
+
+func readInput(in io.Reader, path string, limit int64) ([]byte, error) {
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
 			return nil, err
 		}
 		defer func() { _ = f.Close() }() // read-only
-		in, name = f, path
+		in = f
 	}
 	data, err := io.ReadAll(io.LimitReader(in, limit+1))
 	if err == nil && int64(len(data)) > limit {
-		err = fmt.Errorf("%s is larger than %d bytes", name, limit)
+		err = fmt.Errorf("%s is larger than %d bytes", inputName(path), limit)
 	}
 	return data, err
 }
 
 // FirstLine returns the first line of text without surrounding white space.
 func FirstLine(text string) string {
-	line, _, _ := strings.Cut(strings.TrimLeft(text, "\r\n"+byteOrderMark), "\n")
+	line, _, _ := strings.Cut(strings.TrimLeft(text, "\r\n"), "\n")
 	return strings.TrimSpace(line)
 }

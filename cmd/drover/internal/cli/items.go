@@ -55,7 +55,11 @@ func (a *App) readItem(arg string, items map[string]string, trim bool) error {
 		return err
 	}
 	if !pair {
-		if err := json.Unmarshal(text, &items); err != nil {
+		object, err := decodeInput(from, text)
+		if err != nil {
+			return err
+		}
+		if err := json.Unmarshal([]byte(object), &items); err != nil {
 			return fmt.Errorf("%s: expected a JSON object of strings: %w", arg, err)
 		}
 		return nil

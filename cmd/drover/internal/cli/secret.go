@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,7 @@ func (a *App) ReadSecret(ctx context.Context, prompt string) (string, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return "", fmt.Errorf("read standard input: %w", err)
 		}
-		return FirstLine(string(line)), nil
+		text, err := decodeInput("-", bytes.TrimSuffix(line, []byte("\n"))) // in UTF-16, that is half a character
+		return FirstLine(text), err
 	}
 }

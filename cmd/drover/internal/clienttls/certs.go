@@ -10,8 +10,7 @@ import (
 	"regexp"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/drover-io/drover/internal/textfile"
 )
 
 const beginCertificate = "-----BEGIN CERTIFICATE-----"
@@ -30,10 +29,12 @@ func Parse(data []byte) ([]*x509.Certificate, error) {
 	if certs, err := x509.ParseCertificates(data); err == nil && len(certs) > 0 {
 		return certs, nil
 	}
-	if decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data); err == nil {
-		data = decoded
+	data, err := textfile.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("no certificate found: the input is neither DER nor PEM text: %w", err)
 	}
-	text := strings.NewReplacer(`\n`, "\n", `\r`, "\n", "\x00", "").Replace(string(data))
+
+	text := strings.NewReplacer(`\n`, "\n", `\r`, "\n").Replace(string(data))
 	blocks := certificateBlock.FindAllStringSubmatch(text, -1)
 	firstBlock := blockType.FindStringSubmatch(text)
 	switch {

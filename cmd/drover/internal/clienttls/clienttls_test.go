@@ -51,6 +51,7 @@ func TestParse(t *testing.T) {
 	}
 	for data, want := range map[string]string{
 		" \n": "empty", "<html>": "no certificate", text[:200]: "incomplete", text + text[:200]: "incomplete",
+		"-\x00-\x00":                           "UTF-16 without a byte order mark",
 		"-----BEGIN EC PRIVATE KEY-----\n":     "private key, not a certificate",
 		strings.Replace(text, "MII", "", 1):    "malformed",
 		strings.Replace(text, "MII", "AAA", 1): "malformed",

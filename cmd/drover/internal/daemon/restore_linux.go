@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/backup/backupmanifest"
 	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/state"
 )
 
@@ -86,6 +87,9 @@ func locationConfig(a *cli.App, location string) (store.Config, error) {
 	}
 	if file := a.Getenv("AWS_CA_BUNDLE"); file != "" {
 		pem, err := os.ReadFile(file)
+		if err == nil {
+			pem, err = textfile.Decode(pem)
+		}
 		if err != nil {
 			return cfg, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
 		}

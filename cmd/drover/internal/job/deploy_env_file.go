@@ -1,14 +1,17 @@
 package job
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/moby/patternmatcher"
+	"github.com/moby/patternmatcher/ignorefile"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -72,7 +75,7 @@ func readEnvFile(in io.Reader, name string) ([]byte, error) {
 	return text, err
 }
 
-// inBuildContext reports whether a file is below dir and not ignored. It knows only the common forms of patterns.
+// inBuildContext reports whether a file is below dir and not ignored.
 func inBuildContext(dir, file string) bool {
 	abs, _ := filepath.Abs(file) // "" is not below dir
 	rel, err := filepath.Rel(dir, abs)
@@ -85,19 +88,10 @@ func inBuildContext(dir, file string) bool {
 		text, _ = os.ReadFile(filepath.Join(dir, ".containerignore")) // it is optional
 	}
 
-	included := true
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
-		pattern, exception := strings.CutPrefix(strings.TrimSpace(line), "!")
-		pattern, anyDepth := strings.CutPrefix(path.Clean("/" + pattern)[1:], "**/")
-		for name := filepath.ToSlash(rel); name != "."; name = path.Dir(name) {
-			whole, _ := path.Match(pattern, name) // the builder reports an invalid pattern
-			base, _ := path.Match(pattern, path.Base(name))
-			if whole || anyDepth && base {
-				included = exception
-			}
-		}
-	}
-	return included
+	// The builder reports invalid patterns. It reads no UTF-16, so the text is not decoded here either.
+	patterns, _ := ignorefile.ReadAll(bytes.NewReader(text))
+	ignored, _ := patternmatcher.MatchesOrParentMatches(rel, patterns)
+	return !ignored
 }
 
 // checkEnvValues compares the values of --env-file with a draft of the job.

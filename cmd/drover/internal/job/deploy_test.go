@@ -36,6 +36,7 @@ func TestInBuildContext(t *testing.T) {
 	dir := t.TempDir()
 	for ignored, want := range map[string]bool{
 		"": true, ".env": true, "*\n!conf": true, "**/.env*\r\n": false, "/conf/": false, "conf/*.env": false,
+		"conf/**": false, "**.env": false, "\ufeffconf": false, "conf\n!conf/**/.env": true, "#conf": true, "[": true,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, ".dockerignore"), []byte(ignored), 0o600); err != nil {
 			t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/convert/kubernetes"
+	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -68,7 +69,8 @@ func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.json && !bytes.HasPrefix(bytes.TrimLeft(src.Data, "\ufeff \t\r\n"), []byte("{")) {
+	text, _ := textfile.Decode(src.Data) // parsing reports the error
+	if f.json && !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		f.out.JSON = true
 	}
 	in := jobspecs.Inputs{Vars: f.vars, Env: os.Environ(), Strict: f.strict, BaseDir: dir, WorkDir: ".",

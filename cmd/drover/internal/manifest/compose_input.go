@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
 )
@@ -151,7 +152,7 @@ func (in *inputs) isCompose(path string) bool {
 	if text == nil {
 		text = peek(path)
 	}
-	text = hcltext.ToUTF8(text)
+	text, _ = textfile.Decode(text) // parsing reports the error
 
 	if flowStart.Match(text) {
 		return composeKey.Match(text) && !jsonJobKey.Match(text)

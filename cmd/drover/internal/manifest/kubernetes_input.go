@@ -15,9 +15,9 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/convert/kubernetes"
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -126,7 +126,8 @@ func sourceName(path string) string {
 
 // isBlank reports whether text has only comments and the separators of YAML documents.
 func isBlank(text []byte) bool {
-	for line := range strings.Lines(string(hcltext.ToUTF8(text))) {
+	text, _ = textfile.Decode(text) // parsing reports the error
+	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(strings.TrimPrefix(line, "---"))
 		if line != "" && line[0] != '#' {
 			return false

@@ -109,8 +109,8 @@ func (o *followOptions) buildRequest(a *cli.App, cmd *cobra.Command, args []stri
 
 	var err error
 	read := func(flag, path string) string {
-		data, readErr := a.ReadInput(path, maxCredentialFile)
-		text := strings.TrimRight(string(data), "\r\n")
+		text, readErr := a.ReadText(path, maxCredentialFile)
+		text = strings.TrimRight(text, "\r\n")
 		if readErr == nil && text == "" { // also if two flags read standard input
 			readErr = fmt.Errorf("the input for %s is empty", flag)
 		}

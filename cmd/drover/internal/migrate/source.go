@@ -26,6 +26,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/textfile"
 )
 
 const (
@@ -112,6 +113,9 @@ func (c sourceConfig) roots() (*x509.CertPool, error) {
 	pool, found := x509.NewCertPool(), false
 	for _, name := range files {
 		data, err := os.ReadFile(name)
+		if err == nil {
+			data, err = textfile.Decode(data)
+		}
 		if err != nil && c.caCert != "" { // a directory may also hold keys that the user cannot read
 			return nil, err
 		}

@@ -79,11 +79,11 @@ func alertURLFlag(a *cli.App, cmd *cobra.Command, name string) (*string, error) 
 
 	url := flag.Value.String()
 	if url == "-" {
-		data, err := a.ReadInput("-", 2*api.MaxAlertURL)
+		text, err := a.ReadText("-", 2*api.MaxAlertURL)
 		if err != nil {
 			return nil, err
 		}
-		url = cli.FirstLine(string(data))
+		url = cli.FirstLine(text)
 	}
 	if url == "" { // an unset shell variable must not turn alerts off
 		return nil, fmt.Errorf("the %s URL is empty; to remove it, use --remove-%[1]s", name)

@@ -125,9 +125,9 @@ func newLogsSet(a *cli.App) *cobra.Command {
 
 // request returns the changes that the flags ask for.
 func (f *logFlags) request(a *cli.App, changed func(flag string) bool) (req *api.LogConfigRequest, err error) {
-	var ca []byte
+	var ca string
 	if f.caFile != "" {
-		if ca, err = a.ReadInput(f.caFile, api.DefaultMaxBody); err != nil {
+		if ca, err = a.ReadText(f.caFile, api.DefaultMaxBody); err != nil {
 			return nil, err
 		}
 	}
@@ -139,7 +139,7 @@ func (f *logFlags) request(a *cli.App, changed func(flag string) bool) (req *api
 	if req.Endpoint, err = setOrRemove("otlp-endpoint", changed, f.endpoint, f.removeEndpoint); err != nil {
 		return nil, err
 	}
-	if req.CACert, err = setOrRemove("otlp-ca-cert", changed, string(ca), f.removeCA); err != nil {
+	if req.CACert, err = setOrRemove("otlp-ca-cert", changed, ca, f.removeCA); err != nil {
 		return nil, err
 	}
 	if req.Headers, err = f.headerChanges(a); err != nil {
@@ -177,11 +177,11 @@ func (f *logFlags) headerChanges(a *cli.App) (map[string]string, error) {
 	for _, header := range f.headers {
 		name, value, _ := strings.Cut(header, "=")
 		if path, fromFile := strings.CutPrefix(value, "@"); fromFile || value == "-" {
-			data, err := a.ReadInput(path, api.DefaultMaxBody)
+			text, err := a.ReadText(path, api.DefaultMaxBody)
 			if err != nil {
 				return nil, err
 			}
-			value = string(data)
+			value = text
 		}
 
 		value = strings.TrimSpace(value)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
@@ -100,6 +101,9 @@ func (r *Release) readSums(ctx context.Context) (err error) {
 		return fmt.Errorf("it exceeds %d MiB", maxSumsBytes>>20)
 	}
 
+	if text, err = textfile.Decode(text); err != nil {
+		return err
+	}
 	if r.entries, err = parseSums(string(text)); err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func parseSums(text string) ([]entry, error) {
 	}
 
 	var entries []entry
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/ingress/traefikfile"
 	"github.com/drover-io/drover/state"
 )
@@ -121,11 +120,7 @@ func (u *configUpload) read(path string) (name string, req *api.TraefikConfigReq
 
 // readText returns the content of a file as UTF-8.
 func (u *configUpload) readText(path string) (string, error) {
-	data, err := u.app.ReadInput(path, state.MaxTraefikConfigBytes)
-	if err != nil {
-		return "", err
-	}
-	return string(hcltext.ToUTF8(data)), nil
+	return u.app.ReadText(path, state.MaxTraefikConfigBytes)
 }
 
 // configFiles returns the local paths of a file, or of the configuration files in a directory, by relative path.
