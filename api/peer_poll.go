@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +19,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/api/internal/sparse"
 	"github.com/drover-io/drover/state"
 )
 
@@ -96,7 +96,8 @@ func (e *PollEncoder) jobLine(j *state.Job, groups []string) ([]byte, error) {
 		unused := func(g state.TaskGroup) bool { return !slices.Contains(groups, g.Name) }
 		part.TaskGroups = slices.DeleteFunc(slices.Clone(j.TaskGroups), unused)
 	}
-	line, err := sparse.Marshal(&part) // decoding jobs is most of a node's work, and most fields are unset
+	// Decoding jobs is most of a node's work, and most fields are unset.
+	line, err := jsonv2.Marshal(&part, json.DefaultOptionsV1(), jsonv2.OmitZeroStructFields(true))
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package jobspecs
 
 import (
-	"bytes"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -91,39 +90,4 @@ func isOperator(t hclsyntax.TokenType) bool {
 		return true
 	}
 	return false
-}
-
-// checkJSON returns the offset of the first bracket that is nested deeper than MaxNesting, or -1.
-func checkJSON(src []byte) int {
-	depth := 0
-	for i := 0; i < len(src); i++ {
-		switch src[i] {
-		case '"':
-			i = endOfString(src, i)
-		case '{', '[':
-			depth++
-			if depth > MaxNesting {
-				return i
-			}
-		case '}', ']':
-			depth--
-		}
-	}
-	return -1
-}
-
-// endOfString returns the offset of the quote that closes the string starting at i, or len(src) if it is unterminated.
-func endOfString(src []byte, i int) int {
-	for {
-		n := bytes.IndexByte(src[i+1:], '"')
-		if n < 0 {
-			return len(src)
-		}
-		escapes := 0
-		for i += n + 1; src[i-1-escapes] == '\\'; escapes++ {
-		}
-		if escapes%2 == 0 {
-			return i
-		}
-	}
 }

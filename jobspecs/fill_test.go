@@ -5,7 +5,6 @@ import (
 	"math/big"
 	"reflect"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -45,7 +44,7 @@ func FuzzJSONText(f *testing.F) {
 			return
 		}
 		var want any
-		if err := json.Unmarshal(src, &want); err != nil || !utf8.Valid(src) {
+		if err := json.Unmarshal(src, &want); err != nil {
 			t.Fatalf("accepted invalid text: %v", err)
 		}
 		if diff := cmp.Diff(want, withFloats(v.value())); diff != "" {

@@ -3,12 +3,13 @@ package jobspecs
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
-	"strings"
-	"unicode/utf8"
+	"io"
+
+	"github.com/hashicorp/hcl/v2"
 
 	"github.com/drover-io/drover/internal/values"
-	"github.com/hashicorp/hcl/v2"
 )
 
 // jsonValue is a JSON value with its source range.
@@ -58,45 +59,32 @@ func (v *jsonValue) member(name string) *jsonValue {
 	return nil
 }
 
-// jsonText parses valid JSON into values with source ranges.
+// jsonText parses JSON into values with source ranges.
 type jsonText struct {
 	*collector
 	name string
 	src  []byte
-	text string // src as a string; strings without escapes are slices of it
-	pos  int
+	dec  *jsontext.Decoder
 }
 
-// parseJSONText parses a JSON document. It returns nil after reporting an error.
+// parseJSONText parses a JSON document that decodeText has returned. It returns nil after reporting an error.
 func (c *collector) parseJSONText(name string, src []byte) *jsonValue {
 	c.files[name] = src
 	t := &jsonText{collector: c, name: name, src: src}
-	switch i := checkJSON(src); {
-	case len(src) > MaxSource:
+	if len(src) > MaxSource {
 		t.errorf(t.span(0, 0), "the text is larger than %d bytes", MaxSource)
-	case !utf8.Valid(src):
-		bad := badUTF8(src)
-		t.errorf(t.span(bad, bad+1), "the text is not UTF-8")
-	case i >= 0:
-		t.errorf(t.span(i, i+1), "objects and lists are nested deeper than %d levels", MaxNesting)
-	case !json.Valid(src):
-		t.reportSyntaxError()
-	default:
-		t.text = string(src)
-		return t.next()
+		return nil
 	}
-	return nil
-}
 
-func badUTF8(src []byte) int {
-	for i := 0; i < len(src); {
-		r, n := utf8.DecodeRune(src[i:])
-		if r == utf8.RuneError && n == 1 {
-			return i
-		}
-		i += n
+	// Like encoding/json, it accepts the escape of half a surrogate pair. readElements reports duplicate names.
+	t.dec = jsontext.NewDecoder(bytes.NewBuffer(src), json.DefaultOptionsV1())
+	v := t.readValue()
+	if rest := bytes.TrimLeft(src[t.dec.InputOffset():], " \t\r\n"); v != nil && len(rest) > 0 {
+		at := len(src) - len(rest)
+		t.errorf(t.span(at, at+1), "unexpected text after the job")
+		return nil
 	}
-	return -1
+	return v
 }
 
 // span returns the range between two byte offsets.
@@ -104,98 +92,73 @@ func (t *jsonText) span(start, end int) hcl.Range {
 	return hcl.Range{Filename: t.name, Start: hcl.Pos{Byte: start}, End: hcl.Pos{Byte: end}}
 }
 
-// reportSyntaxError reports why the text is not valid JSON.
-func (t *jsonText) reportSyntaxError() {
-	dec := json.NewDecoder(bytes.NewReader(t.src))
-	err := dec.Decode(new(json.RawMessage))
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		at := max(0, int(syntax.Offset)-1)
-		t.errorf(t.span(at, at+1), "invalid JSON: %v", err)
-	} else if err != nil {
+// readToken returns the next token and its range. It returns false after reporting an error.
+func (t *jsonText) readToken() (token jsontext.Token, at hcl.Range, ok bool) {
+	start := len(t.src) - len(bytes.TrimLeft(t.src[t.dec.InputOffset():], " \t\r\n,:"))
+	token, err := t.dec.ReadToken()
+	at = t.span(start, int(t.dec.InputOffset()))
+
+	syntax, isSyntax := errors.AsType[*jsontext.SyntacticError](err)
+	switch {
+	case isSyntax && !errors.Is(err, io.ErrUnexpectedEOF):
+		t.errorf(t.span(int(syntax.ByteOffset), int(syntax.ByteOffset)+1), "invalid JSON: %v", syntax.Err)
+	case err != nil:
 		t.errorf(t.span(len(t.src), len(t.src)), "unexpected end of JSON")
-	} else {
-		at := len(t.src) - len(bytes.TrimLeft(t.src[dec.InputOffset():], " \t\r\n"))
-		t.errorf(t.span(at, at+1), "unexpected text after the job")
+	case t.dec.StackDepth() > MaxNesting:
+		t.errorf(at, "objects and lists are nested deeper than %d levels", MaxNesting)
+	default:
+		return token, at, true
 	}
+	return token, at, false
 }
 
-// peek skips white space and separators, and returns the first byte of the next token.
-func (t *jsonText) peek() byte {
-	for {
-		switch b := t.src[t.pos]; b {
-		case ' ', '\t', '\r', '\n', ',', ':':
-			t.pos++
-		default:
-			return b
-		}
+// readValue returns the next value, or nil after reporting an error.
+func (t *jsonText) readValue() *jsonValue {
+	token, at, ok := t.readToken()
+	if !ok {
+		return nil
 	}
-}
 
-// next reads a value. It returns nil after reporting an error.
-func (t *jsonText) next() *jsonValue {
-	first := t.peek()
-	start, v := t.pos, new(jsonValue)
-	switch first {
+	v := &jsonValue{at: at}
+	switch token.Kind() {
 	case '{', '[':
-		v.kind = first
+		v.kind = byte(token.Kind())
 		if !t.readElements(v) {
 			return nil
 		}
 	case '"':
-		v.plain = t.readString()
+		v.plain = token.String()
 	case 't', 'f':
-		v.plain = t.readWord() == "true"
-	case 'n':
-		t.readWord()
-	default:
-		n, err := values.ParseNumber(t.readWord())
+		v.plain = token.Bool()
+	case '0':
+		n, err := values.ParseNumber(token.String())
 		if err != nil {
-			t.errorf(t.span(start, t.pos), "%v", err)
+			t.errorf(at, "%v", err)
 			return nil
 		}
 		v.plain = n
 	}
-	v.at = t.span(start, t.pos)
 	return v
 }
 
-// readWord reads a number, true, false or null.
-func (t *jsonText) readWord() string {
-	word := t.text[t.pos:]
-	if n := strings.IndexAny(word, ",}] \t\r\n"); n >= 0 {
-		word = word[:n]
-	}
-	t.pos += len(word)
-	return word
-}
-
-func (t *jsonText) readString() string {
-	start := t.pos
-	t.pos = endOfString(t.src, start) + 1
-	if s := t.text[start+1 : t.pos-1]; strings.IndexByte(s, '\\') < 0 {
-		return s
-	}
-	var unescaped string
-	_ = json.Unmarshal(t.src[start:t.pos], &unescaped) // the text is valid
-	return unescaped
-}
-
-// readElements reads an object or a list. It returns false after reporting an error.
+// readElements reads the rest of an object or a list. It returns false after reporting an error.
 func (t *jsonText) readElements(v *jsonValue) bool {
 	seen := map[string]bool{}
-	for t.pos++; t.peek() != '}' && t.peek() != ']'; {
+	for t.dec.PeekKind() != '}' && t.dec.PeekKind() != ']' {
 		var m member
 		if v.kind == '{' {
-			start := t.pos
-			m.name = t.readString()
-			m.nameAt = t.span(start, t.pos)
+			token, at, ok := t.readToken()
+			if !ok {
+				return false
+			}
+			m.name, m.nameAt = token.String(), at
 			if seen[m.name] {
-				t.errorf(m.nameAt, "the name %q is used twice", m.name)
+				t.errorf(at, "the name %q is used twice", m.name)
 				return false
 			}
 			seen[m.name] = true
 		}
-		if m.value = t.next(); m.value == nil {
+		if m.value = t.readValue(); m.value == nil {
 			return false
 		}
 		if v.kind == '{' {
@@ -204,6 +167,8 @@ func (t *jsonText) readElements(v *jsonValue) bool {
 			v.list = append(v.list, m.value)
 		}
 	}
-	t.pos++
-	return true
+
+	_, end, ok := t.readToken()
+	v.at.End = end.End
+	return ok
 }

@@ -91,7 +91,7 @@ func (x *exchange) body() ([]byte, error) {
 	}
 	// The deadline for the body would otherwise cancel a request that takes longer.
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{})
-	return bytes.TrimPrefix(data, []byte("\ufeff")), body.Admit(x.r.Context(), &x.route.Route, data)
+	return body.JSON(data), body.Admit(x.r.Context(), &x.route.Route, data)
 }
 
 func setBody(r *http.Request, data []byte) {

@@ -3,6 +3,7 @@ package nomad
 import (
 	"bytes"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"maps"
 	"net/url"
 	"reflect"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/state"
 )
 
@@ -130,11 +132,9 @@ func decodeBody[T any](x *exchange) (*T, error) {
 		data = []byte("{}")
 	}
 	out := new(T)
-	dec := json.NewDecoder(bytes.NewReader(dropUnset(data, reflect.TypeFor[T]())))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(out); err != nil {
-		if name, unknown := strings.CutPrefix(err.Error(), "json: unknown field "); unknown {
-			return nil, api.NewError(api.CodeInvalid, "omit it", "the field %s is not supported", name)
+	if err := jsonv2.UnmarshalDecode(body.NewDecoder(dropUnset(data, reflect.TypeFor[T]()), true), out); err != nil {
+		if name, unknown := body.UnknownField(err); unknown {
+			return nil, api.NewError(api.CodeInvalid, "omit it", "the field %q is not supported", name)
 		}
 		return nil, api.NewError(api.CodeInvalid, "", "cannot decode the request body: %s", err)
 	}

@@ -2,11 +2,15 @@ package server
 
 import (
 	"bytes"
-	"encoding/json"
+	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,28 +23,24 @@ import (
 )
 
 // decodeStrict decodes a request body from a user and rejects unknown fields.
-func decodeStrict(data []byte, into any) error {
-	return decode(bytes.TrimPrefix(data, []byte("\ufeff")), into, true) // some editors write a byte order mark
-}
+func decodeStrict(data []byte, into any) error { return decode(data, into, true) }
 
 // decodeLenient decodes a request body from another agent, which may run a newer version.
 func decodeLenient(data []byte, into any) error { return decode(data, into, false) }
 
 func decode(data []byte, into any, strict bool) error {
-	if len(bytes.TrimSpace(data)) == 0 {
+	if data = body.JSON(data); len(bytes.TrimSpace(data)) == 0 {
 		data = []byte("{}")
 	}
 	if _, err := body.Measure(data, state.MaxAppliedBytes); err != nil { // admitBody checks the route's own limits
 		return err
 	}
-	dec := json.NewDecoder(bytes.NewReader(data))
-	if strict {
-		dec.DisallowUnknownFields()
-	}
-	if err := dec.Decode(into); err != nil {
+
+	dec := body.NewDecoder(data, strict)
+	if err := json.UnmarshalDecode(dec, into); err != nil {
 		return badBody(err, reflect.TypeOf(into))
 	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
+	if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
 		return api.NewError(api.CodeInvalid, "", "the request body contains more than one JSON value")
 	}
 	return nil
@@ -49,32 +49,35 @@ func decode(data []byte, into any, strict bool) error {
 // badBody converts a JSON decoding error into an API error. Released clients match the prefix "the body has an unknown
 // field " to detect an older agent, so that message must not change.
 func badBody(err error, t reflect.Type) *api.Error {
-	var syntax *json.SyntaxError
-	var kind *json.UnmarshalTypeError
-	switch {
-	case errors.As(err, &syntax):
-		return api.NewError(api.CodeInvalid, "", "the request body is not valid JSON: %s at byte %d", syntax,
-			syntax.Offset)
-	case errors.As(err, &kind):
-		return api.NewError(api.CodeInvalid, "",
-			"invalid request body: %s is a %s, expected a %s", describeField(kind.Field), kind.Value, kind.Type)
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return api.NewError(api.CodeInvalid, "", "the request body is not valid JSON: unexpected end of input")
-	}
-	// encoding/json has no type for this error.
-	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
-		name = strings.Trim(name, `"`)
+	if name, ok := body.UnknownField(err); ok {
 		return withCause(cause.UnknownField, api.NewError(api.CodeInvalid,
 			fields.DidYouMean(nearest.Name(name, fields.Names(t))), "the body has an unknown field %q", name))
+	}
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return api.NewError(api.CodeInvalid, "", "the request body is not valid JSON: unexpected end of input")
+	}
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return api.NewError(api.CodeInvalid, "", "the request body is not valid JSON: %s at byte %d", syntax.Err,
+			syntax.ByteOffset+1)
+	}
+	if mismatch, ok := errors.AsType[*json.SemanticError](err); ok {
+		return api.NewError(api.CodeInvalid, "", "invalid request body: %s", describeMismatch(mismatch))
 	}
 	return api.NewError(api.CodeInvalid, "", "cannot decode the request body: %s", err)
 }
 
-func describeField(field string) string {
-	if field == "" {
-		return "value"
+// describeMismatch names a value that does not fit its field.
+func describeMismatch(e *json.SemanticError) string {
+	field := "value"
+	if e.JSONPointer != "" {
+		field = "field " + strings.Join(slices.Collect(e.JSONPointer.Tokens()), ".")
 	}
-	return "field " + field
+	if e.Err != nil { // such as a number that is out of range
+		return fmt.Sprintf("%s is not a valid %s: %s", field, e.GoType, e.Err)
+	}
+
+	kinds := map[jsontext.Kind]string{'t': "bool", 'f': "bool", '[': "list", '{': "map"}
+	return fmt.Sprintf("%s is a %s, expected a %s", field, cmp.Or(kinds[e.JSONKind], e.JSONKind.String()), e.GoType)
 }
 
 // readBody applies the size and time limits to the request body. Unless the route is a stream, it also reads the body.

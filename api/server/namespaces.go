@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -98,7 +97,7 @@ func putNamespace(c *call, n *state.Namespace) (*api.WriteResponse, error) {
 
 	// Clients that do not know the setting must not turn it off.
 	var sent struct{ Isolated *bool }
-	if err := decodeLenient(bytes.TrimPrefix(c.body, []byte("\ufeff")), &sent); err != nil {
+	if err := decodeLenient(c.body, &sent); err != nil {
 		return nil, err
 	}
 	if sent.Isolated == nil {

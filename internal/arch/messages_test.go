@@ -16,7 +16,7 @@ const legacyTexts = "internal/cause/legacy.go"
 // textReaders lists the other functions that may read a message, as "directory.function".
 var textReaders = []string{
 	// The text comes from a library or a program that offers no code.
-	"agent/config.ExplainBind", "gossip.join", "api/nomad.decodeBody", "api/server.badBody",
+	"agent/config.ExplainBind", "gossip.join",
 	"api/server/internal/listing.badFilter", "cmd/drover/internal/cli.executeTemplate",
 	"cmd/drover/internal/migrate.checkToken", "cmd/drover/internal/migrate.planNamespace",
 	"cmd/drover/internal/migrate.unreachable", "internal/hcltext.addHint", "internal/task/templates.toProblem",

@@ -3,12 +3,15 @@ package jsonsize
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"strings"
 	"testing"
 )
 
 // FuzzMeasure compares Measure with the tokens of encoding/json.
 func FuzzMeasure(f *testing.F) {
-	for _, text := range []string{`{}`, `[ ]`, `[{},null,0,""]`, `{"a,[":"\",{\\","b":[[1, 2],{"c":[]}]}`, `]]"\`} {
+	for _, text := range []string{`{}`, `[ ]`, `[{},null,0,""]`, `{"a,[":"\",{\\","b":[[1, 2],{"c":[]}]}`, `]]"\`,
+		"[{\"a\":\"\xff\\ud800\",\"a\":1e999},2]"} {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
@@ -43,4 +46,18 @@ func count(dec *json.Decoder, s *Size) {
 		count(dec, s)
 	}
 	_, _ = dec.Token()
+}
+
+func TestLimits(t *testing.T) {
+	for text, want := range map[string]string{
+		`[1,2]`:                         "<nil>",
+		`[1,2,3]`:                       "has 3 list elements, the limit is 2",
+		`[1,2,3,`:                       "has 3 list elements, the limit is 2",
+		`{"a":[1,2],"b":0}`:             "has 4 values, the limit is 3",
+		strings.Repeat("[", MaxDepth+1): "is nested more than 64 levels deep",
+	} {
+		if _, err := Measure([]byte(text), Size{Values: 3, Elements: 2}); fmt.Sprint(err) != want {
+			t.Errorf("%s: got %v, want %s", text, err, want)
+		}
+	}
 }

@@ -120,7 +120,7 @@ func Read(ctx context.Context, in io.Reader, length, maxBytes int64) ([]byte, er
 
 // Admit checks the limits of a body and reserves the memory to process it. It must precede all decoding.
 func Admit(ctx context.Context, rt *api.Route, data []byte) error {
-	size, err := Measure(data, rt.MaxBody)
+	size, err := Measure(JSON(data), rt.MaxBody)
 	r := FromContext(ctx)
 	if err != nil || r == nil {
 		return err

@@ -3,13 +3,12 @@ package indexguard
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-
-	"github.com/drover-io/drover/internal/errs"
 )
 
 // entry is something that an index mentions.
@@ -64,92 +63,66 @@ func (i *id) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// parser streams the JSON of an index. It rejects unknown fields, which another version of restic might interpret.
-type parser struct {
-	*json.Decoder
-	visit visitor
-}
+// The elements of an index's lists. They are visited as they are read, and have no size, so the lists take no memory.
+type (
+	packElement       struct{}
+	blobElement       struct{}
+	supersededElement struct{}
+)
 
-// fields has the function that reads each field of an object.
-type fields map[string]func() error
-
+// parse streams the JSON of an index. It rejects unknown and repeated fields, which restic might interpret.
 func parse(text io.Reader, visit visitor) error {
-	p := parser{json.NewDecoder(text), visit}
-	p.DisallowUnknownFields()
-	if err := p.object(fields{"packs": p.array(p.pack), "supersedes": p.array(p.superseded)}); err != nil {
-		return err
+	var index struct {
+		Packs      []packElement       `json:"packs"`
+		Supersedes []supersededElement `json:"supersedes"`
 	}
-	if _, err := p.Token(); err != io.EOF {
-		return errors.New("it has trailing data")
+	elements := json.JoinUnmarshalers(
+		json.UnmarshalFromFunc(visit.pack), json.UnmarshalFromFunc(visit.blob), json.UnmarshalFromFunc(visit.superseded))
+
+	err := json.UnmarshalRead(text, &index, json.RejectUnknownMembers(true), json.WithUnmarshalers(elements))
+	if err != nil {
+		return fmt.Errorf("%.300s", err) // it may quote a name of any length
 	}
 	return nil
 }
 
-func (p parser) superseded() error {
+func (visit visitor) superseded(dec *jsontext.Decoder, _ *supersededElement) error {
 	var index id
-	if err := p.Decode(&index); err != nil {
+	if err := json.UnmarshalDecode(dec, &index); err != nil {
 		return err
 	}
-	return p.emit(kindIndex, index, 0)
+	return visit.emit(kindIndex, index, 0)
 }
 
-func (p parser) pack() error {
-	var pack id
-	readID := func() error { return p.Decode(&pack) }
-	if err := p.object(fields{"id": readID, "blobs": p.array(p.blob)}); err != nil {
+func (visit visitor) pack(dec *jsontext.Decoder, _ *packElement) error {
+	var pack struct {
+		ID    id            `json:"id"`
+		Blobs []blobElement `json:"blobs"`
+	}
+	if err := json.UnmarshalDecode(dec, &pack); err != nil {
 		return err
 	}
-	return p.emit(kindPack, pack, 0)
+	return visit.emit(kindPack, pack.ID, 0)
 }
 
-func (p parser) blob() error {
+func (visit visitor) blob(dec *jsontext.Decoder, _ *blobElement) error {
 	var blob struct {
-		ID             id
-		Type           kind
-		Offset, Length uint32 // restic panics on larger numbers
-		Uncompressed   uint32 `json:"uncompressed_length"`
+		ID           id     `json:"id"`
+		Type         kind   `json:"type"`
+		Offset       uint32 `json:"offset"` // restic panics on larger numbers
+		Length       uint32 `json:"length"`
+		Uncompressed uint32 `json:"uncompressed_length"`
 	}
-	if err := p.Decode(&blob); err != nil {
+	if err := json.UnmarshalDecode(dec, &blob); err != nil {
 		return err
 	}
-	return p.emit(blob.Type, blob.ID, int64(blob.Offset)+int64(blob.Length))
+	return visit.emit(blob.Type, blob.ID, int64(blob.Offset)+int64(blob.Length))
 }
 
-func (p parser) emit(k kind, i id, end int64) error {
+func (visit visitor) emit(k kind, i id, end int64) error {
 	if k == 0 || i == (id{}) {
 		return errors.New("an entry lacks its ID or type")
 	}
-	p.visit(entry{k, i}, end)
+	visit(entry{k, i}, end)
 	return nil
-}
-
-func (p parser) object(unread fields) error {
-	return p.sequence('{', func() error {
-		token, err := p.Token()
-		name, _ := token.(string)
-		read := unread[name]
-		if read == nil {
-			return errs.First(err, fmt.Errorf("unexpected field %.20q", name))
-		}
-
-		delete(unread, name)
-		return read()
-	})
-}
-
-func (p parser) array(element func() error) func() error {
-	return func() error { return p.sequence('[', element) }
-}
-
-func (p parser) sequence(open json.Delim, element func() error) error {
-	if token, err := p.Token(); token != open {
-		return errs.First(err, fmt.Errorf("expected %q", open))
-	}
-	for p.More() {
-		if err := element(); err != nil {
-			return err
-		}
-	}
-	_, err := p.Token() // the decoder accepts only the matching delimiter
-	return err
 }

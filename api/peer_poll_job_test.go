@@ -1,4 +1,4 @@
-package sparse
+package api
 
 import (
 	"encoding/json"
@@ -11,34 +11,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestMarshal(t *testing.T) {
-	type inner struct{ A, B int }
-	type outer struct {
-		Renamed string `json:"name,omitempty"`
-		Skipped int    `json:"-"`
-		Unset   inner
-		Zero    *int
-		Empty   []inner
-		Omitted []inner `json:",omitempty"`
-		List    []*inner
-		Map     map[string]int
-	}
-	got, err := Marshal(&outer{Renamed: "a\n", Skipped: 1, Zero: new(0), Empty: []inner{}, Omitted: []inner{},
-		List: []*inner{nil, {}, {B: 2}}, Map: map[string]int{"k": 0}})
-	const want = `{"name":"a\n","Zero":0,"Empty":[],"List":[null,{},{"B":2}],"Map":{"k":0}}`
-	if err != nil || string(got) != want {
-		t.Errorf("got %s, %v; want %s", got, err, want)
-	}
-}
-
-// TestJobsDecodeAsUsual checks that a node decodes the same job as from the output of encoding/json.
-func TestJobsDecodeAsUsual(t *testing.T) {
+// TestPolledJobsDecodeAsUsual checks that a node decodes the same job as from the output of encoding/json.
+func TestPolledJobsDecodeAsUsual(t *testing.T) {
+	polled := func(job any) ([]byte, error) { return new(PollEncoder).jobLine(job.(*state.Job), nil) }
 	for seed := range uint64(300) {
 		var job state.Job
-		fill(rand.New(rand.NewPCG(seed, 0)), reflect.ValueOf(&job).Elem())
+		fillRandomly(rand.New(rand.NewPCG(seed, 0)), reflect.ValueOf(&job).Elem())
 		var decoded [2]state.Job
 		var size [2]int
-		for i, marshal := range []func(any) ([]byte, error){json.Marshal, Marshal} {
+		for i, marshal := range []func(any) ([]byte, error){json.Marshal, polled} {
 			text, err := marshal(&job)
 			if err == nil {
 				err = json.Unmarshal(text, &decoded[i])
@@ -54,9 +35,9 @@ func TestJobsDecodeAsUsual(t *testing.T) {
 	}
 }
 
-// fill sets two thirds of a value's parts, at random.
-func fill(r *rand.Rand, v reflect.Value) {
-	if v.Kind() != reflect.Struct && r.IntN(3) == 0 || !v.CanSet() {
+// fillRandomly sets two thirds of a value's parts.
+func fillRandomly(r *rand.Rand, v reflect.Value) {
+	if (v.Kind() != reflect.Struct && r.IntN(3) == 0) || !v.CanSet() {
 		return
 	}
 	switch v.Kind() {
@@ -70,23 +51,23 @@ func fill(r *rand.Rand, v reflect.Value) {
 		v.SetString("<\"é\">")
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fill(r, v.Elem())
+		fillRandomly(r, v.Elem())
 	case reflect.Slice:
 		n := r.IntN(3)
 		v.Set(reflect.MakeSlice(v.Type(), n, n))
 		for i := range n {
-			fill(r, v.Index(i))
+			fillRandomly(r, v.Index(i))
 		}
 	case reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
 		if r.IntN(2) == 0 {
 			value := reflect.New(v.Type().Elem()).Elem()
-			fill(r, value)
+			fillRandomly(r, value)
 			v.SetMapIndex(reflect.ValueOf("key"), value)
 		}
 	case reflect.Struct:
 		for _, field := range v.Fields() {
-			fill(r, field)
+			fillRandomly(r, field)
 		}
 	}
 }
