@@ -182,26 +182,28 @@ func (f *Files) Unpack(ctx context.Context, path string, r io.Reader) error {
 
 // eachEntry calls visit for each entry of a tar archive.
 func eachEntry(ctx context.Context, r io.Reader, visit func(*tar.Header, io.Reader) error) error {
-	tr := archive.NewReader(r, archive.Limits{Entries: maxEntries})
-	for ctx.Err() == nil {
-		h, err := tr.Next()
-		_, diskFailed := errors.AsType[*fs.PathError](err)
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case diskFailed:
-			return fmt.Errorf("store the archive: %w", wrapDiskFull(err))
-		case errors.Is(err, io.ErrUnexpectedEOF):
-			return fmt.Errorf("the archive is truncated: %w", ErrBadPath)
-		case err != nil:
-			return fmt.Errorf("read the archive: %w: %w", err, ErrBadPath)
+	entries := archive.NewReader(r, archive.Limits{Entries: maxEntries})
+	err := archive.Walk(entries, func(h *tar.Header, r io.Reader) error {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
 		}
-
-		if err := visit(h, tr); err != nil {
+		if err := visit(h, r); err != nil {
 			return fmt.Errorf("unpack %.200q: %w", h.Name, classifyUnpackError(err))
 		}
+		return nil
+	})
+
+	_, unreadable := errors.AsType[archive.HeaderError](err)
+	_, diskFailed := errors.AsType[*fs.PathError](err)
+	switch {
+	case !unreadable:
+		return err
+	case diskFailed:
+		return fmt.Errorf("store the archive: %w", wrapDiskFull(err))
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return fmt.Errorf("the archive is truncated: %w", ErrBadPath)
 	}
-	return context.Cause(ctx)
+	return fmt.Errorf("read the archive: %w: %w", err, ErrBadPath)
 }
 
 // classifyUnpackError distinguishes errors caused by the archive or its destination from errors of the node.
@@ -221,6 +223,7 @@ func classifyUnpackError(err error) error {
 	return wrapDiskFull(err)
 }
 
+// unpacker cannot use archive.Extractor, because an os.Root follows the links that a task creates.
 type unpacker struct {
 	root     *cursor
 	uid, gid int

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path"
 	"strconv"
@@ -93,33 +92,27 @@ type receiver struct {
 }
 
 func (in *receiver) extractAll(r io.Reader) error {
-	tr := archive.NewReader(r, archive.Limits{}) // in.limits counts the space on disk instead
 	in.owners = map[ownerName]int{}
 	in.dirs.root, in.unallocated.root = in.root, in.root
 	defer in.dirs.close()
 	defer in.unallocated.close()
 
-	for {
-		h, err := tr.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if h.Typeflag == tar.TypeXGlobalHeader {
-			continue
-		}
+	x := &archive.Extractor{Root: in.root, Overwrite: archive.ReplaceFiles, Write: in.writeFile, Special: in.makeNode}
+	entries := archive.NewReader(r, archive.Limits{}) // in.limits counts the space on disk instead
+	err := archive.Walk(entries, func(h *tar.Header, content io.Reader) error {
 		if in.entries == 0 {
 			in.own = h.Name == "." // tar programs write "./"
 		}
 		in.entries++
 		in.noteOwners(h)
-		if err := in.extract(h, tr); err != nil {
+		if err := in.extract(x, h, content); err != nil {
 			return fmt.Errorf("write %.300q: %w", h.Name, err)
 		}
-	}
+		return nil
+	})
 	switch {
+	case err != nil:
+		return err
 	case in.entries == 0 && in.limits != nil:
 		return errors.New("it is empty")
 	case in.entries == 0:
@@ -142,7 +135,7 @@ func (in *receiver) finish(entries *deferred, verb string, work func(*tar.Header
 	})
 }
 
-func (in *receiver) extract(h *tar.Header, r io.Reader) error {
+func (in *receiver) extract(x *archive.Extractor, h *tar.Header, r io.Reader) error {
 	h.Name = path.Clean(h.Name)
 	if err := in.canceled(); err != nil {
 		return err
@@ -153,17 +146,8 @@ func (in *receiver) extract(h *tar.Header, r io.Reader) error {
 			return err
 		}
 	}
-	err := in.create(h, r)
-	// Other programs may omit a file's directories, or append a later version of a file. r has not been read yet.
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		if err = in.root.MkdirAll(path.Dir(h.Name), 0o755); err == nil {
-			err = in.create(h, r)
-		}
-	case errors.Is(err, fs.ErrExist):
-		err = in.replace(h, r)
-	}
-	switch {
+
+	switch err := x.Extract(h, r); {
 	case err != nil, h.Typeflag == tar.TypeLink:
 		return err
 	case h.Typeflag == tar.TypeDir:
@@ -175,44 +159,8 @@ func (in *receiver) extract(h *tar.Header, r io.Reader) error {
 	return in.restoreMetadata(h)
 }
 
-func (in *receiver) create(h *tar.Header, r io.Reader) error {
-	switch h.Typeflag {
-	case tar.TypeDir:
-		return in.root.Mkdir(h.Name, 0o700)
-	case tar.TypeLink:
-		return in.root.Link(path.Clean(h.Linkname), h.Name)
-	case tar.TypeSymlink:
-		return in.root.Symlink(h.Linkname, h.Name)
-	case tar.TypeReg, tar.TypeGNUSparse:
-		return in.writeFile(h, r)
-	}
-	return in.makeNode(h)
-}
-
-// replace creates an entry whose name exists. Directories are kept.
-func (in *receiver) replace(h *tar.Header, r io.Reader) error {
-	old, err := in.root.Lstat(h.Name)
-	switch {
-	case err != nil:
-		return err
-	case old.IsDir() != (h.Typeflag == tar.TypeDir):
-		return errors.New("the archive has both a directory and a file of this name")
-	case old.IsDir(), h.Typeflag == tar.TypeLink && path.Clean(h.Linkname) == h.Name:
-		return nil
-	}
-	if err := in.root.Remove(h.Name); err != nil {
-		return err
-	}
-	return in.create(h, r)
-}
-
-// writeFile writes a regular file, leaving holes for blocks of zeros.
-func (in *receiver) writeFile(h *tar.Header, r io.Reader) error {
-	f, err := in.root.OpenFile(h.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	defer f.Close() // on success, closed below
+// writeFile fills a regular file, leaving holes for blocks of zeros.
+func (in *receiver) writeFile(f *os.File, h *tar.Header, r io.Reader) error {
 	if in.buffer == nil {
 		in.buffer = make([]byte, 256<<10)
 	}
@@ -233,7 +181,7 @@ func (in *receiver) writeFile(h *tar.Header, r io.Reader) error {
 	if err == nil && info.Size() < h.Size { // it ends with a hole
 		err = f.Truncate(h.Size)
 	}
-	return errors.Join(err, in.noteHoles(h, f), f.Close())
+	return errors.Join(err, in.noteHoles(h, f))
 }
 
 // writeData writes the blocks of data that are not all zeros.

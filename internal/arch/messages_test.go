@@ -20,7 +20,7 @@ var textReaders = []string{
 	"api/server/internal/listing.badFilter", "cmd/drover/internal/cli.executeTemplate",
 	"cmd/drover/internal/migrate.checkToken", "cmd/drover/internal/migrate.planNamespace",
 	"cmd/drover/internal/migrate.unreachable", "internal/hcltext.addHint", "internal/task/templates.toProblem",
-	"runtime/artifacts.entryError", "runtime/containerd.startError", "runtime/containerd.isCorrupt",
+	"runtime/containerd.startError", "runtime/containerd.isCorrupt",
 	"runtime/containerd.explainStart", "runtime/containerd.isNameInUse", "trust/acme.newError",
 	"runtime/containerd.isWrongPlatform", "jobspecs/compose.withoutEnvLine", "api/server/internal/sso.exchanged",
 

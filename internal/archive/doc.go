@@ -4,5 +4,5 @@
 // compressed stream. The readers of this package return io.EOF only after they have verified both, so callers must not
 // use what they have extracted until then.
 //
-// The package writes no files. The rules for paths, links and owners are up to each caller.
+// Walk and Extractor unpack an archive below an os.Root. The rules for symbolic links and owners are up to each caller.
 package archive

@@ -7,13 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/host/sandbox"
 )
@@ -133,33 +134,11 @@ func extract(r io.Reader, dir string) error {
 	}
 	defer root.Close()
 
-	for archive := tar.NewReader(r); ; {
-		h, err := archive.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
+	x := archive.Extractor{Root: root, Perm: func(mode fs.FileMode) fs.FileMode {
+		if mode.IsDir() {
+			return 0o755
 		}
-		if err == nil {
-			err = extractEntry(root, h, archive)
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-func extractEntry(root *os.Root, h *tar.Header, content io.Reader) error {
-	name := filepath.Clean(h.Name)
-	switch h.Typeflag {
-	case tar.TypeDir:
-		return root.MkdirAll(name, 0o755)
-	case tar.TypeSymlink:
-		return root.Symlink(h.Linkname, name)
-	}
-
-	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644|(h.FileInfo().Mode()&0o111))
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close())
+		return 0o644 | mode&0o111
+	}}
+	return archive.Walk(tar.NewReader(r), x.Extract)
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/internal/archive"
 )
@@ -27,7 +26,8 @@ func unpack(file, kind, dir string) error {
 		return err
 	}
 	defer root.Close()
-	u := &unpacker{root: root}
+	u := &unpacker{Extractor: archive.Extractor{Root: root, Overwrite: archive.Replace}}
+	u.Write = u.write
 	if kind == "zip" {
 		return u.zip(file)
 	}
@@ -49,7 +49,7 @@ func unpack(file, kind, dir string) error {
 	if len(name) > len(compression)+1 && strings.EqualFold(filepath.Ext(name), "."+compression) {
 		name = name[:len(name)-len(compression)-1]
 	}
-	if err := u.file(name, 0o644, time.Time{}, r); err != nil {
+	if err := u.entry(&tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o644}, r); err != nil {
 		return err
 	}
 	return os.Chmod(filepath.Join(dir, name), defaultMode(filepath.Join(dir, name)))
@@ -61,49 +61,20 @@ func unreadableArchive(err error) error {
 }
 
 type unpacker struct {
-	root  *os.Root
+	archive.Extractor
 	files int
 	bytes int64
 }
 
 func (u *unpacker) tar(r io.Reader) error {
-	tr := archive.NewReader(r, archive.Limits{}) // u enforces the limits, which apply to zip archives too
-	for {
-		h, err := tr.Next()
-		switch {
-		case errors.Is(err, io.EOF) && u.files == 0:
-			return errors.New("the archive is empty")
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return unreadableArchive(err)
-		}
-		if err := u.entry(h, tr); err != nil {
-			return err
-		}
+	err := archive.Walk(archive.NewReader(r, archive.Limits{}), u.entry) // u's limits apply to zip archives too
+	if _, unreadable := errors.AsType[archive.HeaderError](err); unreadable {
+		return unreadableArchive(err)
 	}
-}
-
-func (u *unpacker) entry(h *tar.Header, r io.Reader) error {
-	switch h.Typeflag {
-	case tar.TypeXGlobalHeader:
-		return nil
-	case tar.TypeDir:
-		return u.dir(h.Name, h.FileInfo().Mode())
-	case tar.TypeReg, tar.TypeGNUSparse:
-		return u.file(h.Name, h.FileInfo().Mode(), h.ModTime, r)
-	case tar.TypeSymlink:
-		return u.link(h.Name, func(name string) error { return u.root.Symlink(h.Linkname, name) })
-	case tar.TypeLink:
-		return u.link(h.Name, func(name string) error {
-			old := filepath.Clean(h.Linkname)
-			if !filepath.IsLocal(old) {
-				return permanentf("%.200q points outside the archive, to %.200q", h.Name, h.Linkname)
-			}
-			return u.root.Link(old, name)
-		})
+	if err == nil && u.files == 0 {
+		return errors.New("the archive is empty")
 	}
-	return permanentf("%.200q is not a regular file, directory or link", h.Name)
+	return err
 }
 
 func (u *unpacker) zip(file string) error {
@@ -122,96 +93,77 @@ func (u *unpacker) zip(file string) error {
 
 func (u *unpacker) zipEntry(f *zip.File) error {
 	mode := f.Mode()
-	if mode.IsDir() {
+	h := &tar.Header{Name: f.Name, Mode: int64(mode.Perm()), ModTime: f.Modified}
+	switch {
+	case mode.IsDir():
+		h.Typeflag = tar.TypeDir
 		if f.ExternalAttrs>>16 == 0 { // no Unix permissions, as in archives from Windows
-			mode = 0o755
+			h.Mode = 0o755
 		}
-		return u.dir(f.Name, mode)
+		return u.entry(h, nil)
+	case !mode.IsRegular() && mode.Type() != fs.ModeSymlink:
+		return u.entryError(h, archive.ErrType)
 	}
-	if mode.Type() != 0 && mode.Type() != fs.ModeSymlink {
-		return permanentf("%.200q is not a regular file, directory or link", f.Name)
-	}
+
 	r, err := f.Open()
 	if err != nil {
 		return unreadableArchive(err)
 	}
 	defer r.Close()
 	if mode.IsRegular() {
-		return u.file(f.Name, mode, f.Modified, r)
+		h.Typeflag = tar.TypeReg
+		return u.entry(h, r)
 	}
+
 	target, err := io.ReadAll(io.LimitReader(r, 4096))
 	if err != nil {
 		return unreadableArchive(err)
 	}
-	return u.link(f.Name, func(name string) error { return u.root.Symlink(string(target), name) })
+	h.Typeflag, h.Linkname = tar.TypeSymlink, string(target)
+	return u.entry(h, nil)
 }
 
-// prepareEntry validates and counts an entry, creates its parent directory, and returns its cleaned name.
-func (u *unpacker) prepareEntry(rawName string) (name string, err error) {
-	u.files++
-	if u.files > maxFiles {
-		return "", permanentf("the archive has more than %d files", maxFiles)
+// entry counts and extracts an entry.
+func (u *unpacker) entry(h *tar.Header, r io.Reader) error {
+	if u.files++; u.files > maxFiles {
+		return permanentf("the archive has more than %d files", maxFiles)
 	}
-	name = filepath.Clean(rawName)
-	if !filepath.IsLocal(name) {
-		return "", permanentf("%.200q points outside the archive", rawName)
+
+	err := u.Extract(h, r)
+	name := filepath.Clean(h.Name)
+	isFile := h.Typeflag == tar.TypeReg || h.Typeflag == tar.TypeGNUSparse
+	switch {
+	case err != nil:
+	case h.Typeflag == tar.TypeDir && name != ".": // the archive does not determine the mode of its destination
+		err = u.Root.Chmod(name, archive.DirMode(h.FileInfo().Mode()))
+	case isFile && !h.ModTime.IsZero():
+		err = u.Root.Chtimes(name, h.ModTime, h.ModTime)
 	}
-	return name, u.entryError(rawName, u.root.MkdirAll(filepath.Dir(name), 0o755))
+	return u.entryError(h, err)
 }
 
-// entryError adds the entry's name to err. It recognizes os.Root's error for a path that escapes through a symlink.
-func (u *unpacker) entryError(name string, err error) error {
+// entryError adds the entry's name to err, and makes it permanent if the archive is not acceptable.
+func (u *unpacker) entryError(h *tar.Header, err error) error {
 	if err == nil || errors.Is(err, errPermanent) {
 		return err
 	}
-	var pathErr *fs.PathError
-	if errors.As(err, &pathErr) && strings.Contains(pathErr.Err.Error(), "escapes") {
-		return permanentf("%.200q points outside the archive through a symlink", name)
+
+	_, escape := u.Root.Lstat("..") // package os does not export this error
+	switch {
+	case errors.Is(err, archive.ErrType):
+		return permanentf("%.200q is not a regular file, directory or link", h.Name)
+	case errors.Is(err, archive.ErrOutside) && filepath.IsLocal(h.Name):
+		return permanentf("%.200q points outside the archive, to %.200q", h.Name, h.Linkname)
+	case errors.Is(err, archive.ErrOutside):
+		return permanentf("%.200q points outside the archive", h.Name)
+	case errors.Is(err, errors.Unwrap(escape)):
+		return permanentf("%.200q points outside the archive through a symlink", h.Name)
 	}
-	return fmt.Errorf("%.200q: %w", name, err)
+	return fmt.Errorf("%.200q: %w", h.Name, err)
 }
 
-func (u *unpacker) dir(rawName string, mode fs.FileMode) error {
-	name, err := u.prepareEntry(rawName)
-	if err != nil || name == "." { // the archive does not determine the mode of its destination
-		return err
-	}
-
-	if err := u.root.MkdirAll(name, 0o700); err != nil {
-		return u.entryError(rawName, err)
-	}
-	return u.entryError(rawName, u.root.Chmod(name, archive.DirMode(mode)))
-}
-
-func (u *unpacker) link(rawName string, create func(name string) error) error {
-	name, err := u.prepareEntry(rawName)
-	if err != nil {
-		return err
-	}
-	err = create(name)
-	if errors.Is(err, fs.ErrExist) { // the last entry with a name wins
-		if err = u.root.Remove(name); err == nil {
-			err = create(name)
-		}
-	}
-	return u.entryError(rawName, err)
-}
-
-func (u *unpacker) file(rawName string, mode fs.FileMode, modTime time.Time, r io.Reader) error {
-	name, err := u.prepareEntry(rawName)
-	if err != nil {
-		return err
-	}
-	const flags = os.O_CREATE | os.O_EXCL | os.O_WRONLY
-	f, err := u.root.OpenFile(name, flags, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		if err = u.root.Remove(name); err == nil {
-			f, err = u.root.OpenFile(name, flags, 0o600)
-		}
-	}
-	if err != nil {
-		return u.entryError(rawName, err)
-	}
+// write fills a file and sets its mode.
+func (u *unpacker) write(f *os.File, h *tar.Header, r io.Reader) error {
 	n, err := io.Copy(f, io.LimitReader(r, maxBytes-u.bytes+1))
 	if _, isWriteErr := errors.AsType[*fs.PathError](err); err != nil && !isWriteErr {
 		err = unreadableArchive(err)
@@ -219,11 +171,5 @@ func (u *unpacker) file(rawName string, mode fs.FileMode, modTime time.Time, r i
 	if u.bytes += n; err == nil && u.bytes > maxBytes {
 		err = tooLargeError()
 	}
-	if err = errors.Join(err, f.Chmod(mode.Perm()), f.Close()); err != nil {
-		return u.entryError(rawName, err)
-	}
-	if modTime.IsZero() {
-		return nil
-	}
-	return u.entryError(rawName, u.root.Chtimes(name, modTime, modTime))
+	return errors.Join(err, f.Chmod(h.FileInfo().Mode().Perm()))
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/archive"
 )
 
 const defaultSimulatedSize = 100 << 30
@@ -162,50 +164,41 @@ func (s *simulated) mount(_ context.Context, image, dir string, _ bool) error {
 	if err := os.MkdirAll(staging, 0o755); err != nil {
 		return err
 	}
-	for archive := tar.NewReader(f); ; {
-		h, err := archive.Next()
-		if errors.Is(err, io.EOF) {
-			return os.Rename(staging, dir)
-		}
-		if err == nil {
-			err = unpack(staging, h, archive)
-		}
-		if err != nil {
-			return err
-		}
+	if err := unpack(staging, f); err != nil {
+		return err
 	}
+	return os.Rename(staging, dir)
 }
 
-func unpack(dir string, h *tar.Header, r io.Reader) error {
+func unpack(dir string, image io.Reader) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close() // only a handle
-	switch mode := h.FileInfo().Mode().Perm(); h.Typeflag {
-	case tar.TypeDir:
-		return errors.Join(root.MkdirAll(h.Name, 0o700), root.Chmod(h.Name, mode))
-	case tar.TypeSymlink:
-		return root.Symlink(h.Linkname, h.Name)
-	default:
-		data, err := io.ReadAll(r)
-		return errors.Join(err, root.WriteFile(h.Name, data, mode), root.Chmod(h.Name, mode))
-	}
+
+	x := archive.Extractor{Root: root, Overwrite: archive.Replace}
+	return archive.Walk(tar.NewReader(image), func(h *tar.Header, r io.Reader) error {
+		if err := x.Extract(h, r); err != nil || h.Typeflag == tar.TypeSymlink {
+			return err
+		}
+		return root.Chmod(h.Name, h.FileInfo().Mode().Perm())
+	})
 }
 
 func (*simulated) flush(image, dir string) error {
 	var buf bytes.Buffer
-	archive := tar.NewWriter(&buf)
+	w := tar.NewWriter(&buf)
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
 		if err == nil {
-			err = pack(archive, dir, name)
+			err = pack(w, dir, name)
 		}
 		if errors.Is(err, fs.ErrNotExist) { // a task has just removed it
 			return nil
 		}
 		return err
 	})
-	if err := errors.Join(err, archive.Close()); err != nil {
+	if err := errors.Join(err, w.Close()); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(image, os.O_RDWR, 0)
@@ -219,7 +212,7 @@ func (*simulated) flush(image, dir string) error {
 	return errors.Join(err, f.Close())
 }
 
-func pack(archive *tar.Writer, dir, name string) error {
+func pack(w *tar.Writer, dir, name string) error {
 	path := filepath.Join(dir, name)
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -238,10 +231,10 @@ func pack(archive *tar.Writer, dir, name string) error {
 		return nil
 	}
 	if err == nil {
-		err = archive.WriteHeader(h)
+		err = w.WriteHeader(h)
 	}
 	if err == nil {
-		_, err = archive.Write(data)
+		_, err = w.Write(data)
 	}
 	return err
 }

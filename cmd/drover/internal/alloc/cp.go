@@ -140,7 +140,7 @@ func (cp *copier) download(ctx context.Context, from, to string) error {
 	}
 	dir, name := to, ""
 	if info.IsDir {
-		err = makeDir(os.MkdirAll, to, parsePerm(info.FileMode))
+		err = makeDir(to, parsePerm(info.FileMode))
 	} else {
 		dir, name = filepath.Split(to)
 	}
@@ -165,11 +165,11 @@ func (cp *copier) download(ctx context.Context, from, to string) error {
 }
 
 // makeDir creates a directory unless it exists. Missing parents get the default mode.
-func makeDir(mkdirAll func(string, fs.FileMode) error, name string, mode fs.FileMode) error {
-	if err := mkdirAll(filepath.Dir(filepath.Clean(name)), 0o755); err != nil {
+func makeDir(name string, mode fs.FileMode) error {
+	if err := os.MkdirAll(filepath.Dir(filepath.Clean(name)), 0o755); err != nil {
 		return err
 	}
-	return mkdirAll(name, archive.DirMode(mode))
+	return os.MkdirAll(name, archive.DirMode(mode))
 }
 
 // parsePerm returns the permissions in a mode such as "drwxr-x---".
@@ -186,63 +186,43 @@ func parsePerm(mode string) (perm fs.FileMode) {
 // unpack extracts a tar archive under root, which no entry can escape. If name is set, it replaces the name of the
 // archive's only file.
 func (cp *copier) unpack(root *os.Root, name string, r io.Reader) error {
-	for tr := archive.NewReader(r, archive.Limits{}); ; {
-		h, err := tr.Next()
-		if errors.Is(err, io.EOF) {
+	return archive.Walk(archive.NewReader(r, archive.Limits{}), func(h *tar.Header, content io.Reader) error {
+		if h.Typeflag == tar.TypeLink { // agents send none
 			return nil
 		}
-		if err != nil {
-			return err
-		}
-		to := cmp.Or(name, filepath.Clean(h.Name))
-		if !filepath.IsLocal(to) {
-			return fmt.Errorf("archive entry %q is outside the target directory", h.Name)
-		}
-		if err := cp.extractEntry(root, to, h, tr); err != nil {
-			return err
-		}
-	}
+		return cp.extractEntry(root, cmp.Or(name, h.Name), h, content)
+	})
 }
 
+// extractEntry extracts an entry under the name to. It skips devices, named pipes and the links that lead out of root.
 func (cp *copier) extractEntry(root *os.Root, to string, h *tar.Header, r io.Reader) error {
-	if h.Typeflag == tar.TypeDir {
-		return makeDir(root.MkdirAll, to, h.FileInfo().Mode())
+	renamed := *h
+	renamed.Name = filepath.Clean(to)
+	if !filepath.IsLocal(renamed.Name) {
+		return fmt.Errorf("archive entry %q is outside the target directory", h.Name)
 	}
-	if dir := filepath.Dir(to); dir != "." {
-		if err := root.MkdirAll(dir, 0o755); err != nil {
-			return err
-		}
+	if h.Typeflag == tar.TypeSymlink && linksOutside(renamed.Name, h.Linkname) {
+		fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: its target %s is outside the copied directory\n",
+			cli.OneLine(h.Name), cli.OneLine(h.Linkname))
+		return nil
 	}
-	switch h.Typeflag {
-	case tar.TypeReg:
-		f, err := root.OpenFile(to, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, h.FileInfo().Mode().Perm())
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(f, r)
-		if err = errors.Join(err, f.Close()); err != nil {
-			return err
-		}
-		cp.copied++
-		return root.Chtimes(to, h.ModTime, h.ModTime)
-	case tar.TypeSymlink:
-		if linksOutside(to, h.Linkname) {
-			fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: its target %s is outside the copied directory\n",
-				cli.OneLine(h.Name), cli.OneLine(h.Linkname))
-			return nil
-		}
-		if err := root.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		err := root.Symlink(h.Linkname, to)
-		if err != nil && runtime.GOOS == "windows" { // most users may not create links
-			fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: %s\n", cli.OneLine(h.Name), cli.OneLine(err.Error()))
-			return nil
-		}
-		cp.copied++
+
+	x := archive.Extractor{Root: root, Overwrite: archive.InPlace, Perm: archive.Perm}
+	switch err := x.Extract(&renamed, r); {
+	case errors.Is(err, archive.ErrType):
+		return nil
+	case err != nil && h.Typeflag == tar.TypeSymlink && runtime.GOOS == "windows": // most users may not create links
+		fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: %s\n", cli.OneLine(h.Name), cli.OneLine(err.Error()))
+		return nil
+	case err != nil, h.Typeflag == tar.TypeDir:
 		return err
 	}
-	return nil
+
+	cp.copied++
+	if h.Typeflag == tar.TypeSymlink || h.Typeflag == tar.TypeLink {
+		return nil
+	}
+	return root.Chtimes(renamed.Name, h.ModTime, h.ModTime)
 }
 
 // linksOutside reports whether the target of a link is outside the directory to which the link's name is relative.

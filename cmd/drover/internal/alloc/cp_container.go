@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -101,16 +100,7 @@ func (cp *copier) unpackNamed(root *os.Root, name string, r io.Reader) error {
 		return err
 	}
 	defer inner.Close()
-	for {
-		if h, err = tr.Next(); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		if err := cp.extractBelow(inner, name, h, tr); err != nil {
-			return err
-		}
-	}
+	return archive.Walk(tr, func(h *tar.Header, r io.Reader) error { return cp.extractBelow(inner, name, h, r) })
 }
 
 // extractBelow extracts an entry of the directory dir into root.
@@ -128,11 +118,8 @@ func (cp *copier) extractBelow(root *os.Root, dir string, h *tar.Header, r io.Re
 	if info, err := root.Lstat(first); err != nil || !info.Mode().IsRegular() {
 		return fmt.Errorf("archive entry %q is a hard link to %q, which is not a copied file", h.Name, h.Linkname)
 	}
-	if err := root.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	cp.copied++
-	return root.Link(first, to)
+	h.Linkname = first
+	return cp.extractEntry(root, to, h, r)
 }
 
 // uploadToContainer copies a local file or directory into the container's directory to.
