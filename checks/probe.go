@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -54,8 +53,17 @@ type Result struct {
 	ClientError bool
 }
 
-// Probe runs a check once, within its timeout, as soon as Enter allows. It needs only Dial, Exec and Enter. It returns
-// false if ctx was canceled first.
+// Host holds the functions that an allocation's checks require of their node. They must be safe for concurrent use.
+type Host struct {
+	Dial Dial
+	// Exec runs a command in a task and writes its output to out, until the command exits or ctx is canceled.
+	Exec func(ctx context.Context, task string, command []string, out io.Writer) (exitCode int, err error)
+	// Enter waits for a concurrency slot, which keeps checks from overloading the node, and returns a function that
+	// releases it.
+	Enter func(ctx context.Context, c *Check) (leave func(), err error)
+}
+
+// Probe runs a check once, within its timeout, as soon as Enter allows. It returns false if ctx was canceled first.
 func (h *Host) Probe(ctx context.Context, c *Check) (r Result, ok bool) {
 	release, err := h.Enter(ctx, c)
 	if err != nil {
@@ -248,16 +256,4 @@ func (b *limitedBuffer) Write(p []byte) (int, error) {
 	defer b.mu.Unlock()
 	b.data = append(b.data, p[:min(len(p), MaxOutput-len(b.data))]...)
 	return len(p), nil
-}
-
-// sleep waits for d. It returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

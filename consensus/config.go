@@ -86,9 +86,6 @@ type Config struct {
 	// NoSync disables fsync of the log. It is for tests only: a power failure then loses acknowledged writes.
 	NoSync bool
 
-	// Deprecated: Attach is never called, because commands no longer share log entries.
-	Attach Attach
-
 	Logger hclog.Logger
 
 	maxAppend   int                     // maximum entries in one write or AppendEntries request
@@ -120,15 +117,6 @@ func DefaultConfig() Config {
 		compactFrom:      64 << 20,
 		Logger:           hclog.NewNullLogger(),
 	}
-}
-
-// DevConfig returns settings for a single development server, which becomes leader within about 0.3 s.
-func DevConfig() Config {
-	c := DefaultConfig()
-	c.HeartbeatTimeout = 200 * time.Millisecond
-	c.ElectionTimeout = 200 * time.Millisecond
-	c.LeaderLease = 200 * time.Millisecond
-	return c
 }
 
 // Validate returns an error for missing or inconsistent settings.

@@ -235,12 +235,7 @@ func TestValidate(t *testing.T) {
 
 func TestCallsAfterClose(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		cl := bootstrapped(t, 1, func(c *Config) {
-			d := DevConfig()
-			c.HeartbeatTimeout = d.HeartbeatTimeout
-			c.ElectionTimeout = d.ElectionTimeout
-			c.LeaderLease = d.LeaderLease
-		})
+		cl := bootstrapped(t, 1, nil)
 		s := cl.leader()
 		cl.propose(s, "x")
 		cl.stop(s)

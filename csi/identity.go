@@ -16,7 +16,6 @@ const (
 	CapControllerService = "CONTROLLER_SERVICE"
 	CapTopology          = "VOLUME_ACCESSIBILITY_CONSTRAINTS"
 	CapOnlineExpansion   = "ONLINE"
-	CapOfflineExpansion  = "OFFLINE"
 
 	CapCreateDelete    = "CREATE_DELETE_VOLUME"
 	CapPublish         = "PUBLISH_UNPUBLISH_VOLUME"

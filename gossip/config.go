@@ -25,15 +25,6 @@ type Config struct {
 	// Listen opens the transport. If it is nil or returns nil, the host's UDP and TCP sockets are used.
 	Listen func() (memberlist.Transport, error)
 
-	// EncryptKey is used as the only key if Keys.List is empty.
-	//
-	// Deprecated: Use Keys.
-	EncryptKey []byte
-	// Transport is used if Listen is nil. Close closes it, so SetKeys cannot enable or disable encryption.
-	//
-	// Deprecated: Use Listen.
-	Transport memberlist.Transport
-
 	// RejoinInterval is how often a dead member is contacted, so that partitions of any duration heal.
 	RejoinInterval time.Duration
 	RememberDead   time.Duration // how long Members lists members that are dead or have left
@@ -59,7 +50,7 @@ func (c Config) Validate() error {
 	if c.Name == "" {
 		errs = append(errs, errors.New("name (node ID) is empty"))
 	}
-	if err := c.withoutDeprecated().Keys.validate(); err != nil {
+	if err := c.Keys.validate(); err != nil {
 		errs = append(errs, err)
 	}
 	if c.Logger == nil || c.RejoinInterval <= 0 || c.RememberDead <= 0 {
@@ -72,22 +63,4 @@ func (c Config) Validate() error {
 		return fmt.Errorf("check gossip configuration: %w", err)
 	}
 	return nil
-}
-
-// withoutDeprecated translates the deprecated fields into their replacements.
-func (c Config) withoutDeprecated() Config {
-	if len(c.Keys.List) == 0 && len(c.EncryptKey) > 0 {
-		c.Keys.List = [][]byte{c.EncryptKey}
-	}
-	if transport := c.Transport; c.Listen == nil && transport != nil {
-		used := false
-		c.Listen = func() (memberlist.Transport, error) {
-			if used {
-				return nil, errors.New("cannot reopen Config.Transport; set Config.Listen instead")
-			}
-			used = true
-			return transport, nil
-		}
-	}
-	return c
 }

@@ -76,7 +76,6 @@ func (s semaphore) release() { <-s }
 
 // Open starts a member. It has no peers until Join is called or another member joins it.
 func Open(cfg Config) (*Gossip, error) {
-	cfg = cfg.withoutDeprecated()
 	cfg.Tags.ID = cfg.Name
 	if err := cfg.Validate(); err != nil {
 		return nil, err

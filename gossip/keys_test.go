@@ -54,28 +54,3 @@ func TestKeyRotation(t *testing.T) {
 		}
 	})
 }
-
-// A member that is configured with the deprecated fields joins one that uses their replacements.
-func TestDeprecatedConfigFields(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
-		p := newTestPool(t)
-		key := bytes.Repeat([]byte{1}, 32)
-		cfg := p.config("a", "10.0.0.1")
-		cfg.Keys.List = [][]byte{key}
-		a := p.open(cfg)
-
-		cfg = p.config("b", "10.0.0.2")
-		transport, err := cfg.Listen()
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg.Listen = nil
-		cfg.Transport = transport
-		cfg.EncryptKey = key
-		b := p.open(cfg)
-		if err := p.join(b, a.Addr()); err != nil {
-			t.Fatal(err)
-		}
-		p.wantStatus(b, 2, Alive)
-	})
-}

@@ -37,13 +37,13 @@ func OpenPublic(cfg Config) (site, public *Gossip, err error) {
 		return nil, nil, err
 	}
 
-	cfg.Listen, cfg.sharesPort, cfg.Transport = nil, true, port.site
+	cfg.Listen, cfg.sharesPort = port.site.listenOnce(), true
 	if site, err = Open(cfg); err != nil {
 		return nil, nil, errors.Join(err, port.close())
 	}
 
 	port.public.site = site
-	cfg.public, cfg.Transport, cfg.AdvertiseAddr = true, port.public, cfg.Tags.PublicAddress
+	cfg.public, cfg.Listen, cfg.AdvertiseAddr = true, port.public.listenOnce(), cfg.Tags.PublicAddress
 	if public, err = Open(cfg); err != nil {
 		return nil, nil, errors.Join(err, site.Close(), port.close())
 	}
@@ -176,6 +176,18 @@ type poolTransport struct {
 }
 
 var _ memberlist.NodeAwareTransport = (*poolTransport)(nil)
+
+// listenOnce returns a Config.Listen for t, which cannot be opened again after it was shut down.
+func (t *poolTransport) listenOnce() func() (memberlist.Transport, error) {
+	opened := false
+	return func() (memberlist.Transport, error) {
+		if opened {
+			return nil, errors.New("cannot reopen a port that two gossip pools share; restart the agent")
+		}
+		opened = true
+		return t, nil
+	}
+}
 
 // PacketCh returns the pool's packets, without their labels.
 func (t *poolTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }

@@ -364,8 +364,3 @@ func (ev *evaluator) renderTemplate(name string, data []byte, ctx *hcl.EvalConte
 	s, err := values.String(p)
 	return cty.StringVal(s), err
 }
-
-// Functions returns the sorted names of the functions that an expression can call.
-func Functions() []string {
-	return slices.Sorted(maps.Keys(hclfuncs.All(hclfuncs.Config{})))
-}

@@ -2,9 +2,6 @@ package jobspecs
 
 import _ "embed" // for the example job
 
-// ExampleName is the name that `drover job init` writes Example to.
-const ExampleName = "hello.nomad.hcl"
-
 //go:embed hello.nomad.hcl
 var example string
 

@@ -147,7 +147,7 @@ This page lists every block and attribute, with Nomad's names and defaults. [Job
 		docSection(&b, section.title, section.status)
 	}
 	b.WriteString("## Functions\n\n")
-	b.WriteString(strings.Join(Functions(), ", ") + ".\n")
+	b.WriteString(strings.Join(functionNames(), ", ") + ".\n")
 	return b.Bytes()
 }
 

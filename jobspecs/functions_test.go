@@ -15,6 +15,8 @@ import (
 	"testing/fstest"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
 )
 
 // metaOf evaluates an expression as an attribute of meta.
@@ -137,7 +139,7 @@ func TestFunctions(t *testing.T) {
 			t.Errorf("%s is %q, want %q: %s", expr, got, want, ds.Error())
 		}
 	}
-	for _, name := range Functions() {
+	for _, name := range functionNames() {
 		if name != "bcrypt" && name != "rsadecrypt" && !strings.Contains(called, name+"(") {
 			t.Errorf("%s is never called here", name)
 		}
@@ -226,4 +228,9 @@ func TestFilesInWorkingDirectory(t *testing.T) {
 			t.Errorf("%s: got %+v and %v, want %q and %d warnings", tc.expr, j, diags, tc.want, tc.warnings)
 		}
 	}
+}
+
+// functionNames returns the sorted names of the functions that an expression can call.
+func functionNames() []string {
+	return slices.Sorted(maps.Keys(hclfuncs.All(hclfuncs.Config{})))
 }

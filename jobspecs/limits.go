@@ -21,10 +21,7 @@ const (
 
 	MaxSource        = hclfuncs.MaxSource        // bytes of a job file, a variable file, or a file read by a function
 	MaxValue         = hclfuncs.MaxValue         // bytes of one evaluated value
-	MaxYAMLAliases   = hclfuncs.MaxYAMLAliases   // aliases in a document passed to yamldecode
-	MaxBcryptCost    = hclfuncs.MaxBcryptCost    // cost passed to bcrypt
 	MaxRegexpPattern = hclfuncs.MaxRegexpPattern // bytes of a regular expression
-	MaxFormatWidth   = hclfuncs.MaxFormatWidth   // width or precision of a format verb
 )
 
 const (

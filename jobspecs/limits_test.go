@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/testing/speed"
+	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
 )
 
 // jobWith returns a minimal job file with body added to the job block.
@@ -90,13 +91,13 @@ func TestLimits(t *testing.T) {
 		}, "count may be at most"},
 		{"priority", 100, func(n int) []byte { return jobWith(fmt.Sprintf("  priority = %d", n)) },
 			"priority may be at most"},
-		{"format width", MaxFormatWidth, func(n int) []byte { return meta(fmt.Sprintf(`format("%%%dd", 1)`, n)) },
-			"width"},
+		{"format width", hclfuncs.MaxFormatWidth,
+			func(n int) []byte { return meta(fmt.Sprintf(`format("%%%dd", 1)`, n)) }, "width"},
 		{"regexp", MaxRegexpPattern, func(n int) []byte {
 			return meta(`length(regexall("` + strings.Repeat("a", n) +
 				`", "b"))`)
 		}, "pattern"},
-		{"yaml aliases", MaxYAMLAliases, func(n int) []byte {
+		{"yaml aliases", hclfuncs.MaxYAMLAliases, func(n int) []byte {
 			return meta(`jsonencode(yamldecode("- &a 1\n` + strings.Repeat(`- *a\n`, n) + `"))`)
 		}, "aliases"},
 		{"name", 128, func(n int) []byte {

@@ -270,7 +270,7 @@ func TestParseConcurrently(t *testing.T) {
 	for range 8 {
 		wg.Go(func() {
 			for range 5 {
-				if _, ds := Parse(Source{Name: ExampleName, Data: Example()}, Inputs{}); len(ds) > 0 {
+				if _, ds := Parse(Source{Name: "hello.nomad.hcl", Data: Example()}, Inputs{}); len(ds) > 0 {
 					t.Error(ds.Error())
 				}
 			}

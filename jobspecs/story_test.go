@@ -199,8 +199,8 @@ func TestExamples(t *testing.T) {
 			t.Errorf("%s: %v", file, j.Validate())
 		}
 	}
-	first, err := os.ReadFile("../examples/" + ExampleName)
+	first, err := os.ReadFile("../examples/hello.nomad.hcl")
 	if err != nil || !bytes.Equal(first, Example()) {
-		t.Errorf("examples/%s is not what job init writes: %v", ExampleName, err)
+		t.Errorf("examples/hello.nomad.hcl is not what job init writes: %v", err)
 	}
 }

@@ -271,12 +271,7 @@ func (a *alloc) applyUpdate(ctx context.Context, h *healthTracker) {
 			rec.grantRestarts(a.r.cfg.timerNow(rec))
 		}
 	}
-	if !a.saveOrKeepInMemory(ctx, change) {
-		return
-	}
-	if rec.Job != nil && !state.SameWatch(rec.Job, next.Job, next.Alloc.TaskGroup) {
-		h.replaceChecker()
-	}
+	a.saveOrKeepInMemory(ctx, change)
 }
 
 // saveOrFail persists a change before the caller acts on it, retrying on disk errors. If ctx is canceled or all

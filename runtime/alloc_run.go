@@ -68,7 +68,6 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 		case result := <-h.checks.results:
 			h.checks.observe(result)
 		case <-h.checks.timer.C:
-		case <-h.external.changed():
 		case <-h.timer.C:
 		case <-limit.due():
 		case <-idle:

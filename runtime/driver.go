@@ -287,15 +287,3 @@ type Fingerprint struct {
 func CanonicalDriver(name string) string {
 	return state.CanonicalDriver(name)
 }
-
-// ConfigProblem is a driver's error or warning about a task's config block.
-type ConfigProblem struct {
-	Key  string // such as "ports", or "mount[1]" for the second mount block
-	Text string
-}
-
-// Error returns a message such as "config.ports: must be a list of strings, not true".
-func (p ConfigProblem) Error() string { return taskconfig.ConfigProblem(p).Error() }
-
-// Option returns the key without its index, such as "mount".
-func (p ConfigProblem) Option() string { return taskconfig.ConfigProblem(p).Option() }

@@ -120,12 +120,6 @@ func addPrefixed(env, builtin map[string]string) {
 	}
 }
 
-// BuiltinVariables returns the sorted names of the built-in environment variables that a task can get in an allocation,
-// with the prefix NOMAD_.
-func BuiltinVariables(j *state.Job, g *state.TaskGroup, t *state.Task, a *state.Alloc) (names []string) {
-	return taskenv.Names(j, g, t, a)
-}
-
 // builtin returns the variables that every task gets, without prefixes.
 func (in envInput) builtin() (map[string]string, error) {
 	task := taskenv.Task{

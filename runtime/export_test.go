@@ -104,3 +104,13 @@ func SwapDigests(allocDir, task string, digests []string) ([]string, error) {
 	rec.Tasks[task] = tr
 	return digests, writeRecord(allocDir, rec, false)
 }
+
+// RecordChecksInTaskState stores the results of checks where older agents did.
+func (r *Runner) RecordChecksInTaskState(allocID, task string, checks []state.CheckState) error {
+	a, err := r.alloc(allocID)
+	if err != nil {
+		return err
+	}
+	a.saveBestEffort(func(rec *record) { rec.setTask(task, func(t *taskRecord) { t.State.Checks = checks }) })
+	return nil
+}

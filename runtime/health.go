@@ -26,10 +26,9 @@ func healthTimesOf(job *state.Job) (t healthTimes, ok bool) {
 // healthTracker measures how long an allocation has been ready without interruption. It belongs to the allocation's
 // goroutine and uses only the monotonic clock.
 type healthTracker struct {
-	a        *alloc
-	checks   *checkMonitor
-	external externalChecks
-	timer    *time.Timer
+	a      *alloc
+	checks *checkMonitor
+	timer  *time.Timer
 
 	runs          int       // total task starts; any further start is an interruption
 	readySince    time.Time // zero while the allocation is not ready
@@ -44,7 +43,6 @@ func newHealthTracker(a *alloc) *healthTracker {
 	h := &healthTracker{a: a, checks: newCheckMonitor(a), timer: time.NewTimer(time.Hour), deadlineStart: time.Now(),
 		keepReported: a.restored}
 	_, h.runs = a.record().tasksNotReadyReason()
-	h.external.start(a)
 	h.checks.sync()
 	return h
 }
@@ -62,12 +60,11 @@ func (h *healthTracker) reset() {
 func (h *healthTracker) stop() {
 	h.timer.Stop()
 	h.checks.stop()
-	h.external.stop()
 }
 
 // passes reports whether the checks of a task pass.
 func (h *healthTracker) passes(task string) bool {
-	return h.a.failingCheck(h.a.record(), task) == "" && h.external.failing(task) == ""
+	return h.a.failingCheck(h.a.record(), task) == ""
 }
 
 // update derives the allocation's health from its record.
@@ -105,14 +102,10 @@ func (h *healthTracker) update() {
 	h.timer.Reset(next)
 }
 
-// observe is like notReadyReason but includes an external Checker and tracks the result.
+// observe is like notReadyReason but tracks the result.
 func (h *healthTracker) observe(rec *record) (reason string, runs int) {
 	reason, runs = h.a.notReadyReason(rec)
 	h.keepReported = h.keepReported && reason == "" && runs == h.runs
-	if reason == "" && rec.group().Update.HealthCheck == state.HealthChecks {
-		reason = h.external.failing("")
-		h.keepReported = h.keepReported && (reason == "" || h.external.pending())
-	}
 	h.track(reason == "", runs)
 	return reason, runs
 }

@@ -73,37 +73,29 @@ func TestUnhealthy(t *testing.T) {
 	})
 }
 
-// fakeChecker is a Checker whose result the test sets.
-type fakeChecker struct {
-	reason  string
-	changed chan struct{}
+// checkedEvery returns a task with a check at the given interval.
+func checkedEvery(interval time.Duration, t state.Task) state.Task {
+	t = withCheck(t)
+	t.Services[0].Checks[0].Interval = interval
+	return t
 }
 
-func (c *fakeChecker) Passing(string) (bool, string) { return c.reason == "", c.reason }
-func (c *fakeChecker) Changed() <-chan struct{}      { return c.changed }
-func (c *fakeChecker) Known() bool                   { return c.reason != "pending" }
-func (c *fakeChecker) Stop()                         {}
-
 func TestHealthByChecks(t *testing.T) {
-	withHarness(t, func(t *testing.T, h *harness) {
-		c := &fakeChecker{reason: `check "http": 500`, changed: make(chan struct{}, 1)}
-		h.configure = func(cfg *runtime.Config) {
-			cfg.Checks = func(runtime.StepInput) runtime.Checker { return c }
-		}
-		h.reopen()
-		h.run(withHealth(task("a", nil)))
+	withProbes(t, func(t *testing.T, h *harness, p *fakeProbes) {
+		p.failing.Store(true)
+		h.run(withHealth(checkedEvery(time.Second, task("a", nil))))
 		h.sleep(30 * time.Second)
 		h.wantHealth(state.HealthStarting)
+
 		for _, step := range []struct {
-			reason string
-			wait   time.Duration
-			want   state.Health
+			failing bool
+			wait    time.Duration
+			want    state.Health
 		}{
-			{"", 11 * time.Second, state.HealthHealthy}, {"500", time.Second, state.HealthStarting},
-			{"500", time.Minute, state.HealthUnhealthy}, {"", 11 * time.Second, state.HealthHealthy},
+			{false, 12 * time.Second, state.HealthHealthy}, {true, 2 * time.Second, state.HealthStarting},
+			{true, time.Minute, state.HealthUnhealthy}, {false, 12 * time.Second, state.HealthHealthy},
 		} {
-			c.reason = step.reason
-			c.changed <- struct{}{}
+			p.failing.Store(step.failing)
 			h.sleep(step.wait)
 			h.wantHealth(step.want)
 		}
@@ -119,56 +111,32 @@ func TestHealthNotMeasured(t *testing.T) {
 	})
 }
 
-// TestChecksChangeInPlace checks that a job version that changes only the checks is applied without a restart, and that
-// the health is unchanged until the new checks have a result.
+// TestChecksChangeInPlace checks that a job version that changes only a check's interval takes effect without a restart
+// or a change of health.
 func TestChecksChangeInPlace(t *testing.T) {
-	withHarness(t, func(t *testing.T, h *harness) {
-		var checker *fakeChecker
-		seen := ""
-		h.configure = func(cfg *runtime.Config) {
-			cfg.Checks = func(in runtime.StepInput) runtime.Checker {
-				checker = &fakeChecker{reason: "pending", changed: make(chan struct{}, 1)}
-				seen = in.Group.Services[0].Checks[0].Path
-				return checker
-			}
-		}
-		setResult := func(reason string, wait time.Duration) {
-			checker.reason = reason
-			checker.changed <- struct{}{}
-			h.sleep(wait)
-		}
-		version := func(n uint64, path string) runtime.Assigned {
-			as := withHealth(task("a", nil))
+	withProbes(t, func(t *testing.T, h *harness, p *fakeProbes) {
+		version := func(n uint64, interval time.Duration) runtime.Assigned {
+			as := withHealth(checkedEvery(interval, task("a", nil)))
 			as.Job.Version = n
-			as.Job.TaskGroups[1].Services = []state.Service{{Name: "web", Checks: []state.ServiceCheck{{Path: path}}}}
 			group := *as.Alloc.AllocGroup
 			group.JobVersion = n
 			as.Alloc.AllocGroup = &group
 			return as
 		}
-		h.reopen()
-		h.run(version(0, "/old"))
-		setResult("", 11*time.Second)
+		h.run(version(0, time.Hour))
+		h.sleep(11 * time.Second)
 		h.wantHealth(state.HealthHealthy)
 
-		h.run(version(1, "/new"))
-		h.sleep(time.Second)
-		if seen != "/new" || h.view(allocID).Tasks["a"].Restarts != 0 {
-			t.Errorf("checks %q; %+v", seen, h.view(allocID).Tasks["a"])
-		}
+		h.run(version(1, time.Second))
+		h.sleep(2 * time.Second)
 		h.wantHealth(state.HealthHealthy)
-		setResult("500", time.Second)
+		if got := h.view(allocID).Tasks["a"]; got.Restarts != 0 {
+			t.Errorf("the task was restarted: %+v", got)
+		}
+
+		p.failing.Store(true)
+		h.sleep(2 * time.Second)
 		h.wantHealth(state.HealthStarting)
-		setResult("", 11*time.Second)
-		h.wantHealth(state.HealthHealthy)
 		h.wantRunning(1)
-
-		first := checker
-		same := version(2, "/new")
-		same.Job.TaskGroups[1].Count = 7
-		h.run(same)
-		if checker != first {
-			t.Error("unchanged checks were restarted")
-		}
 	})
 }

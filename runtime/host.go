@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/drover-io/drover/runtime/internal/host"
 	"github.com/drover-io/drover/state"
 )
@@ -28,13 +26,7 @@ type HostConfig struct {
 	Cores          []int // cores that tasks can reserve, see Cpusets; nil if pinning is unavailable
 	Reserved       Reserved
 	Overrides      state.NodeResources // non-zero fields replace the detected values
-	DiskCache      *DiskCache          // has no effect
 }
-
-// DiskCache has no effect.
-//
-// Deprecated: FingerprintHost reports the free space, and does not measure the allocations' directories.
-type DiskCache struct{}
 
 // Reserved lists the resources that are withheld from allocations.
 type Reserved struct {
@@ -107,13 +99,4 @@ type HostUse struct {
 func MeasureHost(ctx context.Context, root, dir string, pid int) (HostUse, error) {
 	usage, err := host.Measure(ctx, root, dir, pid)
 	return HostUse(usage), err
-}
-
-// PunctualThread resets the timer slack of the calling thread to the Linux default of 50 µs. It does nothing if the
-// kernel refuses.
-//
-// Deprecated: The agent no longer changes the timer slack of its threads.
-func PunctualThread() {
-	const defaultSlackNanos = 50_000
-	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, defaultSlackNanos, 0, 0, 0)
 }

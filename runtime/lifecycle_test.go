@@ -8,10 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -148,21 +146,17 @@ func TestPoststopSkippedIfNothingRan(t *testing.T) {
 
 // TestMainWaitsForHealthySidecar checks that a sidecar's checks must pass before the main task starts.
 func TestMainWaitsForHealthySidecar(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
-		h := newHarness(t)
-		c := &fakeChecker{reason: `check "ready" is pending`, changed: make(chan struct{}, 1)}
-		h.configure = func(cfg *runtime.Config) { cfg.Checks = func(runtime.StepInput) runtime.Checker { return c } }
-		h.open()
-		defer func() { h.stopRunner() }()
-		h.run(service(quickRestartTask("main", nil), hookTask("prestart sidecar", "proxy", nil)))
+	withProbes(t, func(t *testing.T, h *harness, p *fakeProbes) {
+		p.failing.Store(true)
+		proxy := checkedEvery(time.Second, hookTask("prestart sidecar", "proxy", nil))
+		h.run(service(quickRestartTask("main", nil), proxy))
 		h.sleep(time.Minute)
 		h.wantRunning(1)
 		if e := h.view(allocID).Tasks["main"].Events; e[len(e)-1].Message != `waiting for sidecar "proxy" to become healthy` {
 			t.Errorf("event message = %q", e[len(e)-1].Message)
 		}
-		c.reason = ""
-		c.changed <- struct{}{}
-		synctest.Wait()
+		p.failing.Store(false)
+		h.sleep(2 * time.Second)
 		h.wantRunning(2)
 	})
 }

@@ -93,16 +93,6 @@ func (l *LogReader) base() int64 {
 	return base[l.stream]
 }
 
-// Logs returns the path of a task's log file. Prefer OpenLog for reading, because the start of the file may have been
-// freed, and a task may have replaced the path.
-func (r *Runner) Logs(allocID, task string, kind LogKind) (path string, err error) {
-	l, err := r.OpenLog(allocID, task, kind)
-	if err != nil {
-		return "", err
-	}
-	return filepath.Join(l.dir, sharedLogPath(l.rel)), nil
-}
-
 // taskFinished reports whether a task will write no more output.
 func (r *Runner) taskFinished(allocID, task string) bool {
 	a, err := r.alloc(allocID)
@@ -137,9 +127,6 @@ func (l *LogReader) locate(f *os.File) (base, first, end int64, err error) {
 		}
 	}
 }
-
-// Tail returns the offset at which the last n lines start.
-func (l *LogReader) Tail(n int) (int64, error) { return l.TailBefore(1<<62, n) }
 
 // TailBefore returns the offset at which the last n lines before until start.
 func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
@@ -180,16 +167,10 @@ func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
 	return base + first, nil
 }
 
-// Read passes the output from offset on to emit, with the offset of each chunk. Chunks have at most 64 KiB and end at a
-// newline where possible. An offset outside the retained range moves to the first retained line. With follow, Read
-// continues until ctx is canceled, or the task is dead and all output has been read. It returns the first error from
-// emit. Cancellation is not an error.
-func (l *LogReader) Read(ctx context.Context, offset int64, follow bool,
-	emit func(offset int64, p []byte) error) error {
-	return l.ReadUntil(ctx, offset, 1<<62, follow, emit)
-}
-
-// ReadUntil is like Read but stops at the offset until.
+// ReadUntil passes the output from offset up to until to emit, with the offset of each chunk. Chunks have at most
+// 64 KiB and end at a newline where possible. An offset outside the retained range moves to the first retained line.
+// With follow, it continues until ctx is canceled, or the task is dead and all output has been read. It returns the
+// first error from emit. Cancellation is not an error.
 func (l *LogReader) ReadUntil(ctx context.Context, offset, until int64, follow bool,
 	emit func(offset int64, p []byte) error) error {
 	quiet := 0 // consecutive empty polls since the task died; its output may lag behind
@@ -355,6 +336,3 @@ func (l *LogReader) Lines(ctx context.Context, offset, until int64, ended bool) 
 	}
 	return lines, batch.Next[l.stream], err
 }
-
-// Over reports whether the task has stopped writing permanently. Its last output may still arrive shortly afterwards.
-func (l *LogReader) Over() bool { return l.finished() }

@@ -25,7 +25,7 @@ func collect(t *testing.T, l *runtime.LogReader, offset int64) (first int64, tex
 	t.Helper()
 	var b bytes.Buffer
 	first = -1
-	err := l.Read(context.Background(), offset, false, func(at int64, p []byte) error {
+	err := l.ReadUntil(context.Background(), offset, 1<<62, false, func(at int64, p []byte) error {
 		if first < 0 {
 			first = at
 		}
@@ -100,7 +100,7 @@ func TestTrimConcurrently(t *testing.T) {
 	wg.Go(func() { // the trimming may overtake the follower, but it must only see complete lines
 		var pending []byte
 		var next int64
-		err := runtime.FileReader(dir, rel, finished).Read(context.Background(), 0, true,
+		err := runtime.FileReader(dir, rel, finished).ReadUntil(context.Background(), 0, 1<<62, true,
 			func(at int64, p []byte) error {
 				if at != next {
 					pending = nil // overtaken
@@ -162,10 +162,10 @@ func TestTrimConcurrently(t *testing.T) {
 	if retained := total - first; retained < keep/2 {
 		t.Errorf("only %d bytes were kept of %d", retained, keep)
 	}
-	if at, err := l.Tail(10); err != nil || at != offsets[lines-10] {
+	if at, err := l.TailBefore(1<<62, 10); err != nil || at != offsets[lines-10] {
 		t.Errorf("the last 10 lines begin at %d, %v, want %d", at, err, offsets[lines-10])
 	}
-	if at, err := l.Tail(lines); err != nil || at != first {
+	if at, err := l.TailBefore(1<<62, lines); err != nil || at != first {
 		t.Errorf("more lines than were kept begin at %d, %v, want %d", at, err, first)
 	}
 	t.Logf("%d bytes written, %d lines retained, %d trims", total, n, trims)
@@ -222,7 +222,7 @@ func TestTail(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := runtime.FileReader(dir, "out", alwaysFinished)
-		at, err := l.Tail(c.n)
+		at, err := l.TailBefore(1<<62, c.n)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -246,7 +246,7 @@ func TestFollowStopsWithTask(t *testing.T) {
 		var got bytes.Buffer
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if err := l.Read(context.Background(), 0, true,
+			if err := l.ReadUntil(context.Background(), 0, 1<<62, true,
 				func(_ int64, p []byte) error { got.Write(p); return nil }); err != nil {
 				t.Error(err)
 			}
@@ -289,12 +289,12 @@ func TestFollowStopsWithContext(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		if err := l.Read(ctx, 0, true, func(int64, []byte) error { return nil }); err != nil {
+		if err := l.ReadUntil(ctx, 0, 1<<62, true, func(int64, []byte) error { return nil }); err != nil {
 			t.Error(err)
 		}
 		enough := errors.New("enough")
-		if err := l.Read(context.Background(), 0, true, func(int64, []byte) error { return enough }); !errors.Is(err,
-			enough) {
+		err = l.ReadUntil(context.Background(), 0, 1<<62, true, func(int64, []byte) error { return enough })
+		if !errors.Is(err, enough) {
 			t.Errorf("error %v", err)
 		}
 	})

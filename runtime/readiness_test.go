@@ -116,7 +116,10 @@ func TestSidecarOrderAfterReboot(t *testing.T) {
 func TestChecksOfOlderRecord(t *testing.T) {
 	withHarness(t, func(t *testing.T, h *harness) {
 		h.run(withHealth(withCheck(task("a", nil))))
-		h.runner.NoteChecks(allocID, "a", []state.CheckState{{Name: "up", Status: state.CheckPassing}}, "", "")
+		older := []state.CheckState{{Name: "up", Status: state.CheckPassing}}
+		if err := h.runner.RecordChecksInTaskState(allocID, "a", older); err != nil {
+			t.Fatal(err)
+		}
 		p := &fakeProbes{}
 		p.delay.Store(int64(time.Minute))
 		h.configure = func(cfg *runtime.Config) {

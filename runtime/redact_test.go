@@ -28,6 +28,11 @@ func TestRedactionOutlivesTheAgent(t *testing.T) {
 		h := newHarness(t)
 		h.configure = func(c *runtime.Config) {
 			c.HoldSecrets = true
+			c.Probe = func(runtime.StepInput, state.GroupCheck) runtime.Probe {
+				return func(context.Context) (status, output string) {
+					return state.CheckCritical, fmt.Sprintf("boot %d refused: %s", c.Boot, secret)
+				}
+			}
 			c.Variables = func(context.Context, *state.Alloc, string, string, bool) ([]templates.Variable, error) {
 				if c.Boot > 1 {
 					return nil, runtime.ErrUnavailable
@@ -38,7 +43,10 @@ func TestRedactionOutlivesTheAgent(t *testing.T) {
 		h.open()
 		defer func() { h.stopRunner() }()
 		defer h.remove(allocID)
-		h.run(withTemplates(template("secrets/password", `{{ (nomadVar "app/db").password }}`, state.ChangeNoop)))
+		as := withTemplates(template("secrets/password", `{{ (nomadVar "app/db").password }}`, state.ChangeNoop))
+		tasks := as.Job.TaskGroups[1].Tasks
+		tasks[0] = withCheck(tasks[0])
+		h.run(as)
 		h.wantFile("a/secrets/password", secret)
 		kept := filepath.Join(h.dir, "allocs", allocID, ".redact/secrets")
 		var fs unix.Statfs_t
@@ -48,11 +56,9 @@ func TestRedactionOutlivesTheAgent(t *testing.T) {
 
 		h.reopen()
 		synctest.Wait()
-		h.runner.NoteChecks(allocID, "a", []state.CheckState{
-			{Name: "login", Status: state.CheckCritical, Output: "refused: " + secret},
-		}, "", "")
-		if got := h.view(allocID).Tasks["a"].Checks; len(got) != 1 || got[0].Output != "refused: [redacted]" {
-			t.Errorf("the checks are %+v", got)
+		got, err := h.runner.Checks(allocID)
+		if err != nil || len(got) != 1 || got[0].Output != "boot 2 refused: [redacted]" {
+			t.Errorf("the checks are %+v, %v", got, err)
 		}
 		h.write("a", runtime.Stderr, "cannot log in with "+secret)
 		h.exit("a", runtime.Exit{Code: 1})

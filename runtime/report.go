@@ -144,12 +144,6 @@ func shrinkReport(r state.AllocReport) state.AllocReport {
 	return r
 }
 
-// NodeReport is like TakeReport but returns the form that is written to the Raft log.
-func (r *Runner) NodeReport() state.NodeReport {
-	seq, allocs := r.TakeReport()
-	return state.NodeReport{NodeID: r.cfg.NodeID, Boot: r.cfg.Boot, Seq: seq, Allocs: allocs}
-}
-
 // AckReport records that the leader has received the report with this sequence number.
 func (r *Runner) AckReport(seq uint64) {
 	r.mu.Lock()

@@ -44,8 +44,6 @@ type Config struct {
 	// Probe returns the function that probes one check during the current run of its task; nil means that checks are
 	// not run.
 	Probe func(StepInput, state.GroupCheck) Probe
-	// Checks is an alternative to Probe for programs that schedule checks themselves. It may return nil.
-	Checks func(StepInput) Checker
 	// Complete adds the results of the steps, such as NetNS, to a task's specification before it starts. It may be nil.
 	Complete func(StepInput, *TaskSpec)
 	// Address returns the IP address of an allocation that has its own. It may be nil.

@@ -146,7 +146,7 @@ func (t *task) prepare(ctx context.Context) {
 		tr.LeftAt = 0
 		tr.Requested = restartRequest{}
 		tr.TemplateRestart, tr.TemplateError, tr.RestartError = "", "", ""
-		tr.State.Checks = nil // results that a Checker recorded for the previous run
+		tr.State.Checks = nil // results of the previous run, in a record of an older agent
 	}, events...))
 	if err != nil && t.killCtx.Err() == nil {
 		t.handleStartFailure(ctx, EventSetupFailure, err)

@@ -108,18 +108,13 @@ func (g Guard) View() (v GuardView) {
 	return v
 }
 
-// Calendar caches the next launch time of each periodic job between calls of Launches. With the zero Calendar, Launches
+// Calendar caches the next launch time of each periodic job between calls. With the zero Calendar, LaunchesExcept
 // scans all jobs and returns the same result.
 type Calendar periodic.Calendar
 
-// Launches returns the commands that start the periodic jobs that are due at the date that the leader has accepted. If
-// several launches were missed, only the latest is started. wake is the cluster time at which to call Launches again,
-// or 0 for never.
-func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state.Command, wake int64) {
-	return c.LaunchesExcept(snap, now, date, func(string) bool { return false })
-}
-
-// LaunchesExcept is like Launches, but the jobs of paused namespaces stay due.
+// LaunchesExcept returns the commands that start the periodic jobs that are due at the date that the leader has
+// accepted. If several launches were missed, only the latest is started. The jobs of paused namespaces stay due. wake
+// is the cluster time at which to call it again, or 0 for never.
 func (c *Calendar) LaunchesExcept(
 	snap *state.Snapshot, now, date int64, paused func(namespace string) bool,
 ) (cmds []state.Command, wake int64) {

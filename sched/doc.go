@@ -2,7 +2,7 @@
 // the commands that move the cluster one step towards the desired state, and the time at which to run it again.
 //
 //	NodeLoss        marks nodes as disconnected or down, subject to the eviction guard
-//	Launches        starts the runs of periodic jobs that are due
+//	LaunchesExcept  starts the runs of periodic jobs that are due
 //	Conversions     turns directories into pool volumes
 //	Volumes         places the replicas of pool volumes, and moves them or fails them over
 //	RenewPods       starts deployments for pods whose variables have changed
@@ -12,7 +12,7 @@
 //	Garbage         removes rows that are no longer needed
 //
 // The leader runs the deciders in this order, each on the snapshot that results from the previous one's commands.
-// Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and Overview are read-only.
+// Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and OverviewWith are read-only.
 //
 // [Reconcile] lists its rules, and docs/internals/deployments.md explains its parts and how to add a reason to wait:
 //

@@ -10,11 +10,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// DryRun calls Options.DryRun with the default options.
-func DryRun(snap *state.Snapshot, job *state.Job, now int64) *state.PlanView {
-	return DefaultOptions().DryRun(snap, job, now)
-}
-
 // DryRun predicts the effect of registering a job now. It runs the same pass as Reconcile on the job as it would be
 // stored. Allocations that later steps of the rollout would replace are listed but not placed.
 func (o Options) DryRun(snap *state.Snapshot, job *state.Job, now int64) *state.PlanView {

@@ -8,15 +8,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Overview summarizes the health of the cluster and lists its problems. cluster is the servers' view of each other.
-// Jobs in namespaces for which visible returns false are omitted.
-func Overview(
-	snap *state.Snapshot, cluster state.ClusterHealth, visible func(namespace string) bool, now int64,
-) *state.Overview {
-	return OverviewWith(snap, cluster, visible, now, nil)
-}
-
-// OverviewWith is like Overview, but includes problems that the caller has found outside the state.
+// OverviewWith summarizes the health of the cluster and lists its problems, with those that the caller has found
+// outside the state. cluster is the servers' view of each other. Jobs in namespaces for which visible returns false
+// are omitted.
 func OverviewWith(
 	snap *state.Snapshot, cluster state.ClusterHealth, visible func(namespace string) bool, now int64,
 	extra []state.Problem,
@@ -24,8 +18,8 @@ func OverviewWith(
 	return healthInput(snap, now).Overview(cluster, visible, extra)
 }
 
-// Standings returns a function that computes the summary status of a job in snap. The result agrees with Overview. The
-// function reads a job's allocations only if the job may have a problem.
+// Standings returns a function that computes the summary status of a job in snap. The result agrees with
+// OverviewWith. The function reads a job's allocations only if the job may have a problem.
 func Standings(snap *state.Snapshot, now int64) func(j *state.Job) state.Standing {
 	return healthInput(snap, now).Standings()
 }

@@ -73,14 +73,6 @@ func (s *Snapshot) AllocsServing(k JobKey) int {
 	return 0
 }
 
-// AllocsRestarted returns the number of a job's serving allocations that have a restarted task.
-func (s *Snapshot) AllocsRestarted(k JobKey) int {
-	if o := s.allocs.byJob.get(rowKey(k.Namespace, k.ID)); o != nil {
-		return o.stats.restarted
-	}
-	return 0
-}
-
 // MarshalJSON implements json.Marshaler. If the strategy measures health, zero durations are written too, so that a
 // reader does not take them for unset.
 func (u UpdateStrategy) MarshalJSON() ([]byte, error) {

@@ -30,7 +30,6 @@ type allocEntry struct {
 type jobAllocStats struct {
 	terminal  int // terminal or stopping allocations; candidates for garbage collection
 	serving   int // see Alloc.Serves
-	restarted int // serving allocations with a restarted task
 	unsettled int // see Snapshot.AllocsUnsettled
 	pending   int // allocations with a restart that is waiting for the disruption budget
 }

@@ -60,7 +60,7 @@ func statsOf(a *Alloc) (n jobAllocStats) {
 		n.pending = 1
 	}
 	if a.Serves() {
-		n.serving, n.restarted = 1, min(1, a.TaskStates.Restarts())
+		n.serving = 1
 	}
 	if a.unsettled() {
 		n.unsettled = 1
@@ -73,7 +73,6 @@ func (n *jobAllocStats) update(before, after jobAllocStats) {
 	n.terminal += after.terminal - before.terminal
 	n.serving += after.serving - before.serving
 	n.pending += after.pending - before.pending
-	n.restarted += after.restarted - before.restarted
 	n.unsettled += after.unsettled - before.unsettled
 }
 

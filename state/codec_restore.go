@@ -104,33 +104,6 @@ func (f *frameReader) readHeader() (Header, error) {
 	return h, nil
 }
 
-// ReadHeader reads the first record of a snapshot file. It does not verify the rest of the file.
-func ReadHeader(r io.Reader) (Header, error) {
-	h, err := (&frameReader{r: bufio.NewReader(r)}).readHeader()
-	if err != nil {
-		return h, fmt.Errorf("read the snapshot's header: %w", err)
-	}
-	return h, nil
-}
-
-// RewriteGeneration copies a snapshot file, sets its restore generation and clears its leader, so that an operator can
-// restore it into a cluster with any Raft term. generation must be higher than the file's.
-func RewriteGeneration(r io.Reader, w io.Writer, generation uint64) error {
-	s, err := readSnapshot(r)
-	if err != nil {
-		return err
-	}
-	if generation <= s.meta.Generation {
-		return fmt.Errorf("rewrite the snapshot: generation %d is not above the file's %d: %w",
-			generation, s.meta.Generation, ErrInvalid)
-	}
-	s.meta.Generation = generation
-	s.meta.LeadTerm = 0
-	s.meta.LeadIndex = 0
-	s.meta.LeadNode = ""
-	return s.Save(w)
-}
-
 // readSnapshot builds a new snapshot from a file.
 func readSnapshot(r io.Reader) (*Snapshot, error) {
 	b := &snapshotLoader{s: newSnapshot(), f: frameReader{r: bufio.NewReaderSize(r, 1<<16)}, table: -1}

@@ -209,45 +209,6 @@ func TestForgedSnapshotIsRefused(t *testing.T) {
 	}
 }
 
-func TestRewriteGeneration(t *testing.T) {
-	h := grownStore(t)
-	data := saved(t, h.snap())
-	var out bytes.Buffer
-	if err := RewriteGeneration(bytes.NewReader(data), &out, 4); err != nil {
-		t.Fatal(err)
-	}
-	header, err := ReadHeader(bytes.NewReader(out.Bytes()))
-	if want := (Header{Format: 1, Level: 1, Generation: 4, Index: h.index, ClusterID: "herd"}); err != nil ||
-		header != want {
-		t.Errorf("header %+v, %v, want %+v", header, err, want)
-	}
-	store := NewStore()
-	store.ApplyCommand(500, 1, Lead{NodeID: "s2"})
-	if err := store.Restore(bytes.NewReader(out.Bytes())); err != nil {
-		t.Fatal(err)
-	}
-	s := store.Snapshot()
-	if s.Generation() != 4 || s.LeadTerm() != 0 || s.AllocCount() != h.snap().AllocCount() {
-		t.Errorf("generation %d, term %d, %d allocations", s.Generation(), s.LeadTerm(), s.AllocCount())
-	}
-	result := store.ApplyCommand(502, 1, Lead{NodeID: "s2"})
-	if s.LeadTerm() != 0 || store.Snapshot().LeadTerm() != 1 {
-		t.Errorf("a leader with a lower term than the backup's was rejected: %v", result)
-	}
-	if floor := s.DirtyFloor(); floor <= 500 {
-		t.Errorf("dirty floor %d: a reader at index 500 would miss the restore", floor)
-	}
-	if err := RewriteGeneration(bytes.NewReader(out.Bytes()), &bytes.Buffer{}, 4); !errors.Is(err, ErrInvalid) {
-		t.Errorf("the same generation again: %v", err)
-	}
-	if err := RewriteGeneration(bytes.NewReader(data[:len(data)-1]), &bytes.Buffer{}, 9); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("cut file: %v", err)
-	}
-	if _, err := ReadHeader(strings.NewReader("")); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("header of an empty file: %v", err)
-	}
-}
-
 type fullDisk struct{ left int }
 
 func (d *fullDisk) Write(p []byte) (int, error) {

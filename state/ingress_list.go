@@ -38,11 +38,8 @@ func (r *Route) Closed() string {
 	return ""
 }
 
-// IngressRoutes returns all routes, sorted by namespace and service. A service whose tags define no valid route is
-// listed with an empty rule.
-func (s *Snapshot) IngressRoutes() (out []IngressRoute) { return s.Routing(s.Lent(), nil).List() }
-
-// List implements Snapshot.IngressRoutes. The result includes namespaces that the caller may not see.
+// List returns all routes, sorted by namespace and service, including namespaces that the caller may not see. A
+// service whose tags define no valid route is listed with an empty rule.
 func (r *Routing) List() (out []IngressRoute) {
 	routed := map[*Job]map[string]bool{}
 	for row := range r.snap.ServiceNames("*", "") {
@@ -74,7 +71,7 @@ func (s *Snapshot) mayRoute(row *ServiceName, routed map[*Job]map[string]bool) b
 	return false
 }
 
-// ServiceRoutes returns the routes of one service, given its Offers and the snapshot's Lent. Unlike IngressRoutes, it
+// ServiceRoutes returns the routes of one service, given its Offers and the snapshot's Lent. Unlike List, it
 // does not detect routes that another service's rule shadows.
 func (s *Snapshot) ServiceRoutes(row *ServiceName, offers []Offer, lent Lent) (out []IngressRoute) {
 	return s.Routing(lent, nil).ServiceRoutes(row, offers)

@@ -116,3 +116,7 @@ func TestRouteConflicts(t *testing.T) {
 	// the job was stopped, and another one has the host now
 	h.mustFail(RegisterJob{Job: with("db", Ingress{Port: 5432})}, ErrConflict)
 }
+
+// IngressRoutes returns all routes, sorted by namespace and service. A service whose tags define no valid route is
+// listed with an empty rule.
+func (s *Snapshot) IngressRoutes() (out []IngressRoute) { return s.Routing(s.Lent(), nil).List() }

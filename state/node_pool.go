@@ -80,9 +80,6 @@ func (s *Snapshot) NodePools() iter.Seq[*NodePool] {
 // KeyNodePools returns the watch key for all node pools. The built-in pools never change.
 func KeyNodePools() Key { return KeyTopic(TopicNodePool) }
 
-// KeyNodePool returns the watch key for one node pool.
-func KeyNodePool(name string) Key { return keyOf(TopicNodePool, name) }
-
 // NodePoolsIndex returns the Raft index of the last change to a node pool, or of the last restore if that is later.
 func (s *Snapshot) NodePoolsIndex() uint64 { return changedAt[NodePool](s) }
 

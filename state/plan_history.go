@@ -55,9 +55,6 @@ func (t *tx) recordPlan(c *ApplyPlan, r PlanResult) {
 		Whole: len(r.Dropped) == 0, Placed: r.Placed})
 }
 
-// Plans returns the plans that this server applied most recently, oldest first. The caller must not modify the result.
-func (s *Snapshot) Plans() []AppliedPlan { return s.unplanned.plans }
-
 // PlansSince returns the plans applied after index, oldest first, and whether the list is complete.
 func (s *Snapshot) PlansSince(index uint64) (plans []AppliedPlan, all bool) {
 	known := s.unplanned.plans

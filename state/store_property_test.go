@@ -53,11 +53,9 @@ func checkHeld(t rapid.TB, s *Snapshot) {
 	want := map[string]Held{}
 	over := map[JobKey]int{}
 	serving := map[JobKey]int{}
-	restarted := map[JobKey]int{}
 	for a := range s.Allocs() {
 		if a.Serves() {
 			serving[JobKey{a.Namespace, a.JobID}]++
-			restarted[JobKey{a.Namespace, a.JobID}] += min(1, a.TaskStates.Restarts())
 		}
 		if a.TerminalClient() || a.TerminalDesired() {
 			over[JobKey{a.Namespace, a.JobID}]++
@@ -94,10 +92,8 @@ func checkHeld(t rapid.TB, s *Snapshot) {
 		if got := s.AllocsOver(k); got != over[k] {
 			t.Fatalf("job %v: cached count of finished allocations is %d, want %d", k, got, over[k])
 		}
-		if n, again := s.AllocsServing(k), s.AllocsRestarted(k); n != serving[k] || again != restarted[k] {
-			t.Fatalf("job %v: cached counts of ready allocations are %d and %d, want %d and %d", k, n, again,
-				serving[k],
-				restarted[k])
+		if got := s.AllocsServing(k); got != serving[k] {
+			t.Fatalf("job %v: cached count of ready allocations is %d, want %d", k, got, serving[k])
 		}
 	}
 	s.allocs.byNode.byKey.Scan(func(id string, o *allocIndex[nodeAllocStats]) bool {

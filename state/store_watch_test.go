@@ -33,7 +33,8 @@ func TestOnlyChangedKeysWake(t *testing.T) {
 		"job b": KeyJob("default", "b"), "nodes": KeyNodes(), "node n1": KeyNode("n1"), "node n2": KeyNode("n2"),
 		"allocs": KeyAllocs(), "alloc": KeyAlloc(a.ID), "other alloc": KeyAlloc("x"), "n1's": KeyNodeAllocs("n1"),
 		"n2's": KeyNodeAllocs("n2"), "a's": KeyJobAllocs("default", "a"), "b's": KeyJobAllocs("default", "b"),
-		"pools": KeyNodePools(), "pool gpu": KeyNodePool("gpu"), "pool default": KeyNodePool("default"),
+		"pools": KeyNodePools(), "pool gpu": keyOf(TopicNodePool, "gpu"),
+		"pool default": keyOf(TopicNodePool, "default"),
 		"orders of n1": KeyNodeOrders("n1"), "orders of n2": KeyNodeOrders("n2"),
 	}
 	full := record(j, []int{9}, []int{0})

@@ -23,12 +23,6 @@ func (j *Job) ReadsVariable(g *TaskGroup, t *Task, name string) bool {
 	return slices.ContainsFunc(j.readableVariables(g, t), func(n variablePattern) bool { return n.matches(name) })
 }
 
-// VariablesOfTask yields the newest version of each variable whose path starts with prefix and that a task may list,
-// sorted by path.
-func (s *Snapshot) VariablesOfTask(j *Job, g *TaskGroup, t *Task, prefix string) iter.Seq[*Variable] {
-	return s.TemplateAccess(j, g, t).List(j.Namespace, prefix)
-}
-
 // matchingVariables yields the variables with a prefix that match a pattern, sorted by path. It visits no others.
 func (s *Snapshot) matchingVariables(namespace string, patterns []variablePattern, prefix string) iter.Seq[*Variable] {
 	return func(yield func(*Variable) bool) {
@@ -264,16 +258,6 @@ func appendPatterns(patterns []variablePattern, candidate string) []variablePatt
 		patterns = append(patterns, variablePattern{path: dir, exact: true})
 	}
 	return patterns
-}
-
-// VariablesAt returns the highest ModifyIndex of the variables that a group's templates read, or 0 if there are none.
-func (s *Snapshot) VariablesAt(j *Job, g *TaskGroup) (at uint64) {
-	for i := range g.Tasks {
-		s.eachVariable(j.Namespace, j.templateVariables(g, &g.Tasks[i]), func(v *Variable) {
-			at = max(at, v.ModifyIndex)
-		})
-	}
-	return at
 }
 
 // eachVariable calls visit with the newest version of each variable that the patterns match.

@@ -93,7 +93,8 @@ func TestVariablesOfTask(t *testing.T) {
 			for _, prefix := range append([]string{"", "a/", "n"}, paths...) {
 				want := slices.DeleteFunc(slices.Collect(snap.Variables("default", prefix)),
 					func(v *Variable) bool { return !j.ReadsVariable(group(j), task(j), v.Path) })
-				if got := slices.Collect(snap.VariablesOfTask(j, group(j), task(j), prefix)); !slices.Equal(got, want) {
+				got := slices.Collect(snap.TemplateAccess(j, group(j), task(j)).List(j.Namespace, prefix))
+				if !slices.Equal(got, want) {
 					t.Errorf("%q and %q, prefix %q: got %d variables, want %d", first, second, prefix,
 						len(got), len(want))
 				}

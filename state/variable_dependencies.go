@@ -61,11 +61,9 @@ func (s *Snapshot) StaleVariables(a *Alloc) []string {
 	return slices.Compact(paths)
 }
 
-// VariablesChanged reports whether a variable was written or purged since the allocation's templates last read it.
-// Unlike StaleVariables, it leaves out values that were read but could not be rendered.
-func (s *Snapshot) VariablesChanged(a *Alloc) bool { return s.VariableChanges()(a) }
-
-// VariableChanges returns a function that is equivalent to VariablesChanged. It lists a prefix once for all allocations
+// VariableChanges returns a function that reports whether a variable was written or purged since an allocation's
+// templates last read it. Unlike StaleVariables, it leaves out values that were read but could not be rendered.
+// It lists a prefix once for all allocations
 // of a job version, and is not safe for concurrent use.
 func (s *Snapshot) VariableChanges() func(*Alloc) bool {
 	checker := &readChecker{snap: s}

@@ -2,6 +2,7 @@ package trust
 
 import (
 	"crypto/x509"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -20,7 +21,7 @@ func parseChain(ders ...[]byte) []*x509.Certificate {
 }
 
 func invitationTo(ca *Authority) Invitation {
-	return must(NewInvitation(must(PublicKeyOf(ca.Certificate))))
+	return must(NewInvitation(must(publicKeyOf(ca.Certificate))))
 }
 
 func TestOnlyNodeCertificatesIdentify(t *testing.T) {
@@ -88,4 +89,13 @@ func TestIsAuthority(t *testing.T) {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
+}
+
+// publicKeyOf returns the DER-encoded public key of a CA certificate.
+func publicKeyOf(certificate []byte) ([]byte, error) {
+	cert, err := x509.ParseCertificate(certificate)
+	if err != nil {
+		return nil, fmt.Errorf("parse CA certificate: %w", err)
+	}
+	return cert.RawSubjectPublicKeyInfo, nil
 }

@@ -121,15 +121,6 @@ func (m *Member) PublicKey() ([]byte, error) {
 	return x509.MarshalPKIXPublicKey(key.Public())
 }
 
-// PublicKeyOf returns the DER-encoded public key of a CA certificate.
-func PublicKeyOf(certificate []byte) ([]byte, error) {
-	cert, err := x509.ParseCertificate(certificate)
-	if err != nil {
-		return nil, fmt.Errorf("parse CA certificate: %w", err)
-	}
-	return cert.RawSubjectPublicKeyInfo, nil
-}
-
 // Has reports whether a data directory belongs to a member of a secure cluster.
 func Has(dataDir string) bool {
 	_, err := os.Stat(filepath.Join(dataDir, File))

@@ -63,7 +63,7 @@ func handshake(t *testing.T, server *Member, connect func(context.Context,
 func TestConnections(t *testing.T) {
 	a := newFounder(t, "a")
 	b, other := newMember(t, a, "b", false), newFounder(t, "a")
-	public, err := PublicKeyOf(a.Authority.Certificate)
+	public, err := publicKeyOf(a.Authority.Certificate)
 	if err != nil {
 		t.Fatal(err)
 	}

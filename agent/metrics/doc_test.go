@@ -14,11 +14,11 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the metrics page")
 
-// TestMetricsPage checks that the pages in docs/reference match Table and NomadTable.
+// TestMetricsPage checks that the pages in docs/reference match Table and nomadTable.
 func TestMetricsPage(t *testing.T) {
 	for path, want := range map[string]string{
 		"../../docs/reference/metrics.md":       metricsPage(metricsProse, Table()),
-		"../../docs/reference/nomad-metrics.md": metricsPage(nomadProse, withoutCommonLabels(NomadTable())),
+		"../../docs/reference/nomad-metrics.md": metricsPage(nomadProse, withoutCommonLabels(nomadTable())),
 	} {
 		if *rewrite {
 			if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
@@ -114,3 +114,16 @@ const nomadProse = "# Nomad's metrics\n\n" +
 	"Every series has the label `host`. The series of a client that do not describe a task also have `datacenter`,\n" +
 	"`node_id`, `node_class`, `node_pool`, `node_status` and `node_scheduling_eligibility`. Those of a launched job\n" +
 	"have `parent_id`, and `periodic_id` or `dispatch_id`.\n"
+
+// nomadTable returns the metrics that AddNomadNames adds. Their names, labels and units are Nomad's.
+func nomadTable() []apiserver.Metric {
+	return slices.Concat(
+		describe(nomadAgentSeries(), apiserver.OnAgent, nomadHostLabel()),
+		describe(nomadClusterSeries(), apiserver.OnServer, nomadHostLabel()),
+		describe(nomadGroupSeries(), apiserver.OnServer, nomadGroupLabels()),
+		describe(nomadNodeSeries(), apiserver.OnClient, nomadNodeLabels()),
+		describe(nomadCoreSeries(), apiserver.OnClient, nomadNodeLabels("cpu")),
+		describe(nomadDiskSeries(), apiserver.OnClient, nomadNodeLabels("disk")),
+		describe(nomadTaskSeries(), apiserver.OnClient, nomadTaskLabels()),
+	)
+}

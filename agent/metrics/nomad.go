@@ -5,29 +5,15 @@ import (
 	"os"
 	goruntime "runtime"
 	runtimemetrics "runtime/metrics"
-	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/state"
 )
 
-// NomadTable returns the metrics that AddNomadNames adds. Their names, labels and units are Nomad's.
-func NomadTable() []apiserver.Metric {
-	return slices.Concat(
-		describe(nomadAgentSeries(), apiserver.OnAgent, nomadHostLabel()),
-		describe(nomadClusterSeries(), apiserver.OnServer, nomadHostLabel()),
-		describe(nomadGroupSeries(), apiserver.OnServer, nomadGroupLabels()),
-		describe(nomadNodeSeries(), apiserver.OnClient, nomadNodeLabels()),
-		describe(nomadCoreSeries(), apiserver.OnClient, nomadNodeLabels("cpu")),
-		describe(nomadDiskSeries(), apiserver.OnClient, nomadNodeLabels("disk")),
-		describe(nomadTaskSeries(), apiserver.OnClient, nomadTaskLabels()),
-	)
-}
-
-// AddNomadNames makes the registry serve NomadTable too. It must be called before Leader and Client.
+// AddNomadNames makes the registry serve metrics with Nomad's names, labels and units too. It must be called before
+// Leader and Client.
 func (r *Registry) AddNomadNames() {
 	name, _ := os.Hostname() // the label only has to be present
 	r.nomadHost = cmp.Or(name, "localhost")

@@ -31,7 +31,7 @@ func TestClientOverAUnixSocket(t *testing.T) {
 	defer h.close()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	wg.Go(func() { h.check(a.server.ServeUser(ctx, l)) })
+	wg.Go(func() { h.check(a.server.ServeUserAndUIVia(ctx, l, noLayer)) })
 	c, err := api.New(api.Config{Addr: "unix://" + path})
 	if err != nil {
 		t.Fatal(err)

@@ -203,7 +203,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	ctx, stop := context.WithCancel(context.Background())
 	a.stop = stop
 	var wg sync.WaitGroup
-	wg.Go(func() { h.check(a.server.ServeUser(ctx, a.user)) })
+	wg.Go(func() { h.check(a.server.ServeUserAndUIVia(ctx, a.user, noLayer)) })
 	wg.Go(func() { h.check(a.server.ServePeer(ctx, a.peer)) })
 	local := h.net.Listen(id + ":1")
 	if h.secure {
@@ -763,3 +763,5 @@ func wantCode(t *testing.T, err error, code string) *api.Error {
 	}
 	return e
 }
+
+func noLayer(h http.Handler) http.Handler { return h }

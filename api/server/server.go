@@ -43,7 +43,6 @@ type Server struct {
 	platforms            pinning.PlatformCache
 	csiUsages            csiapi.Usages
 	user                 http.Handler
-	userWithUI           http.Handler // user, with the UI
 	peer                 http.Handler
 	local                http.Handler
 	watchers             *limit.Pool
@@ -129,7 +128,6 @@ func New(b Backend) (*Server, error) {
 	origins := http.NewCrossOriginProtection()
 	origins.SetDenyHandler(http.HandlerFunc(denyOrigin))
 	s.user = origins.Handler(s.lazyMux(routes, userCaller(userCapabilities())))
-	s.userWithUI = s.withUI(s.user)
 	s.tasks = s.lazyMux(routes, userCaller(userCapabilities()))
 	s.peer = s.lazyMux(routes, peerCaller(peerCapabilities()))
 	s.local = s.lazyMux(routes, localCaller(userCapabilities(), func() string { return s.self().NodeID }))
@@ -146,12 +144,6 @@ func New(b Backend) (*Server, error) {
 // streamStallTimeout is how long the client of a stream may pause, for example in a pager.
 const streamStallTimeout = 5 * time.Minute
 
-// UserHandler returns the handler for users.
-func (s *Server) UserHandler() http.Handler { return s.userWithUI }
-
-// PeerHandler returns the handler for other agents.
-func (s *Server) PeerHandler() http.Handler { return s.peer }
-
 // Close cancels blocking queries and streams, so that the listeners can drain. The Serve methods call it when their
 // context is done.
 func (s *Server) Close() {
@@ -163,12 +155,7 @@ func (s *Server) Close() {
 	s.servers.Close()
 }
 
-// ServeUser serves users until ctx is done, then waits for running requests to finish.
-func (s *Server) ServeUser(ctx context.Context, l net.Listener) error {
-	return s.serve(ctx, s.limitUsers(l), s.userWithUI, &s.userConns)
-}
-
-// ServeUserVia is like ServeUser, but wraps the handler in the middleware layer.
+// ServeUserVia serves users through the middleware layer until ctx is done, then waits for running requests to finish.
 func (s *Server) ServeUserVia(ctx context.Context, l net.Listener, layer func(http.Handler) http.Handler) error {
 	return s.serve(ctx, s.limitUsers(l), s.withReservation(layer(s.user)), &s.userConns)
 }

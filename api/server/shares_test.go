@@ -77,7 +77,7 @@ func TestReachedShareRaisesACondition(t *testing.T) {
 			r.Header.Set(headerSender, fmt.Sprintf("%d&%d", i, i)) // users cannot choose their share
 			wg.Go(func() {
 				w := httptest.NewRecorder()
-				s.UserHandler().ServeHTTP(w, r)
+				s.withUI(s.user).ServeHTTP(w, r)
 				if w.Code != want {
 					t.Errorf("query %d: status %d, want %d: %s", i, w.Code, want, w.Body)
 				}

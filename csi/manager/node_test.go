@@ -212,7 +212,8 @@ func (n *testNode) inject(faults ...csiplugin.Fault) { must(0, n.storage.Inject(
 
 // describe returns the status, description and events of an allocation.
 func (n *testNode) describe(alloc string) string {
-	for _, r := range n.runner.NodeReport().Allocs {
+	_, reports := n.runner.TakeReport()
+	for _, r := range reports {
 		if r.ID == alloc {
 			text := "status " + r.Status + ": " + r.Description
 			for _, e := range r.Tasks["t"].Events {

@@ -104,7 +104,7 @@ func get(t *testing.T, d runtime.Download) (string, error) {
 			t.Fatal(err)
 		}
 	}
-	err := artifacts.Get(t.Context(), dir, d)
+	err := artifacts.NewBudget().Get(t.Context(), dir, d)
 	return filepath.Join(dir, runtime.Fetched), err
 }
 
@@ -317,7 +317,7 @@ func TestDownloadIsUnprivileged(t *testing.T) {
 	defer cancel()
 	done := make(chan error, 1)
 	go func() {
-		done <- artifacts.Get(ctx, dir, runtime.Download{Source: s.URL + "/x", Mode: state.ArtifactAny})
+		done <- artifacts.NewBudget().Get(ctx, dir, runtime.Download{Source: s.URL + "/x", Mode: state.ArtifactAny})
 	}()
 	select {
 	case <-requested:

@@ -35,11 +35,6 @@ func NewBudget() *Budget {
 	return &Budget{fetching: limit.Pool{Size: size}, unpacking: limit.Pool{Size: size}}
 }
 
-// Get is like Budget.Get for an artifact that shares its budget with no other.
-func Get(ctx context.Context, dir string, d runtime.Download) error {
-	return NewBudget().Get(ctx, dir, d)
-}
-
 // Get fetches an artifact into dir, under the name runtime.Fetched. It waits while its namespace's share is used up.
 func (b *Budget) Get(ctx context.Context, dir string, d runtime.Download) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("the download timed out after %s", timeout))

@@ -45,7 +45,7 @@ func TestConfinedDownloadsDoNotReachTheNode(t *testing.T) {
 		}
 
 		ctx := netguard.NewContext(t.Context(), &netguard.Guard{NetNS: tt.netNS, ResolvConf: "nameserver 127.0.0.1\n"})
-		err := artifacts.Get(ctx, dir, runtime.Download{Source: tt.source, Mode: state.ArtifactAny})
+		err := artifacts.NewBudget().Get(ctx, dir, runtime.Download{Source: tt.source, Mode: state.ArtifactAny})
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v: got %v", tt, err)
 		}

@@ -22,15 +22,6 @@ import (
 
 const binfmtDir = "/proc/sys/fs/binfmt_misc"
 
-// ImagePlatforms asks the registry what the pinned image in a task's configuration is built for. indexed reports
-// whether the image has an index.
-func (c PullConfig) ImagePlatforms(
-	ctx context.Context, config map[string]any,
-) (names []string, indexed bool, err error) {
-	img, err := c.InspectImage(ctx, config)
-	return img.Platforms, img.Indexed, err
-}
-
 // checkPlatform rejects an image whose config names a platform that this node cannot run. containerd checks only the
 // entries of an index.
 func (d *Driver) checkPlatform(ctx context.Context, s *session, img client.Image, name string) error {

@@ -36,9 +36,9 @@ func TestImagePlatforms(t *testing.T) {
 
 	for tag, want := range map[string]string{"1": "linux/s390x", "index": "linux/arm/v7 linux/arm64", "vague": ""} {
 		config := map[string]any{"image": s.host + "/t/probe:" + tag}
-		got, indexed, err := PullConfig{}.ImagePlatforms(t.Context(), config)
-		if err != nil || strings.Join(got, " ") != want || indexed != (tag != "1") {
-			t.Errorf("tag %s: got %q, %t, %v, want %q", tag, got, indexed, err, want)
+		img, err := PullConfig{}.InspectImage(t.Context(), config)
+		if err != nil || strings.Join(img.Platforms, " ") != want || img.Indexed != (tag != "1") {
+			t.Errorf("tag %s: got %q, %t, %v, want %q", tag, img.Platforms, img.Indexed, err, want)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/task/taskconfig"
-	"github.com/drover-io/drover/runtime"
 )
 
 // Policy lists the privileged features that a node allows its containers to use.
@@ -70,30 +69,6 @@ func (p Policy) Missing(config map[string]any) Policy {
 // DefaultCaps returns the default capabilities of a container: those of Docker without NET_RAW, which allows forging
 // packets.
 func DefaultCaps() []string { return taskconfig.DefaultCaps() }
-
-// KnownCap reports whether name, in any spelling, is a Linux capability or "all".
-func KnownCap(name string) bool { return taskconfig.KnownCap(name) }
-
-// Problem is an error or a warning about one key of a config block.
-type Problem = runtime.ConfigProblem
-
-// CheckConfig validates a task's config block without access to a node. Values with an expression such as
-// ${meta.size} pass if they could be valid once it is resolved. ports holds the group's port labels, and own reports
-// whether the task runs in its allocation's own network namespace, to which all of those ports are forwarded.
-func CheckConfig(config map[string]any, ports []string, own bool) (problems, warnings []Problem) {
-	rejected, warned := taskconfig.CheckConfig(config, ports, own)
-	return exportProblems(rejected), exportProblems(warned)
-}
-
-func exportProblems(found []taskconfig.ConfigProblem) (problems []runtime.ConfigProblem) {
-	for _, p := range found {
-		problems = append(problems, runtime.ConfigProblem(p))
-	}
-	return problems
-}
-
-// Sees reports whether the mounts of a config block expose a file of the task directory to the container.
-func Sees(config map[string]any, file string) bool { return taskconfig.Sees(config, file) }
 
 // CanonicalRegistry returns the registry name that image references use for address. For example, it returns
 // "docker.io" for "index.docker.io/v1/".

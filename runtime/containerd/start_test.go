@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/pkg/cio"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/task/taskconfig"
@@ -129,4 +130,8 @@ func mustConfig(t *testing.T, ctx context.Context, img client.Image) ocispec.Ima
 		t.Fatal(err)
 	}
 	return ic
+}
+
+func logFiles(stdout, stderr string) cio.Creator {
+	return fileCreator(cio.Config{Stdout: stdout, Stderr: stderr})
 }

@@ -55,10 +55,6 @@ func (p fileIO) Cancel()            {}
 func (p fileIO) Wait()              {}
 func (p fileIO) Close() error       { return nil }
 
-func logFiles(stdout, stderr string) cio.Creator {
-	return fileCreator(cio.Config{Stdout: stdout, Stderr: stderr})
-}
-
 func fileCreator(cfg cio.Config) cio.Creator {
 	return func(string) (cio.IO, error) {
 		for _, path := range []string{cfg.Stdout, cfg.Stderr} {

@@ -11,30 +11,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/task/execconfig"
-	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 
 // defaultPath is the PATH of a task whose environment has none.
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-
-// ConfigWarnings returns a warning for each key of a config block that the driver accepts but ignores.
-func ConfigWarnings(block map[string]any) []runtime.ConfigProblem {
-	return exportProblems(execconfig.Warnings(block))
-}
-
-// CheckConfig validates a task's config block without access to a node.
-func CheckConfig(block map[string]any) []runtime.ConfigProblem {
-	return exportProblems(execconfig.Check(block))
-}
-
-func exportProblems(found []taskconfig.ConfigProblem) (problems []runtime.ConfigProblem) {
-	for _, p := range found {
-		problems = append(problems, runtime.ConfigProblem(p))
-	}
-	return problems
-}
 
 // findCommand returns the path of a program. A name with a slash is resolved from the working directory, and then from
 // the task's local directory. Other names are searched in the local directory, the working directory and the PATH of

@@ -51,7 +51,7 @@ type Config struct {
 	// cannot read other tasks' secrets, and can reach its directories even as another user. If it is empty, nothing is
 	// hidden.
 	DataDir string
-	// Exe is the program that handles "exec-init" by calling InitMain. Empty means the current program.
+	// Exe is the program that handles "exec-init" by calling execinit.Main. Empty means the current program.
 	Exe string
 	// Isolation is an Isolation constant.
 	Isolation string
@@ -83,7 +83,7 @@ var (
 // Start or an earlier boot left behind, and does not touch running tasks.
 func Open(cfg Config) (*Driver, error) {
 	if os.Getenv(execinit.Marker) != "" {
-		return nil, errors.New("open exec driver: started as exec-init, but the program does not call exec.InitMain")
+		return nil, errors.New("open exec driver: started as exec-init, but the program does not call execinit.Main")
 	}
 	if !filepath.IsAbs(cfg.Dir) {
 		return nil, fmt.Errorf("open exec driver: state directory %q is not absolute", cfg.Dir)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/task/execconfig"
 	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
@@ -65,7 +66,7 @@ func TestWorkDir(t *testing.T) {
 		if x := fx.wait(spec.ID); !x.Success() || fx.read("out") != spec.Dirs.Local+"\n" {
 			fx.Errorf("got exit %+v and output %q", x, fx.read("out"))
 		}
-		if warnings := ConfigWarnings(spec.Config); len(warnings) != 1 || warnings[0].Key != "cap_drop" {
+		if warnings := execconfig.Warnings(spec.Config); len(warnings) != 1 || warnings[0].Key != "cap_drop" {
 			fx.Errorf("got warnings %v, want one for cap_drop", warnings)
 		}
 	})

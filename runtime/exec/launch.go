@@ -17,12 +17,6 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// InitMain implements `drover exec-init`, the first process of a task. args are the arguments after "exec-init". It
-// returns the exit code. main must call it before starting anything else, and pass the result directly to os.Exit.
-//
-// It is not meant to be run by users: the driver provides its file descriptors 3 to 6.
-func InitMain(args []string) int { return execinit.Main(args) }
-
 // initProcess is the agent's handle on an init process that it started.
 type initProcess struct {
 	*process

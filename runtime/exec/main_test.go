@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
@@ -22,7 +23,7 @@ const helperEnv = "EXEC_TEST_HELPER"
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "exec-init" {
-		syscall.Exit(InitMain(os.Args[2:])) // not os.Exit: the race detector sleeps for a second in it
+		syscall.Exit(execinit.Main(os.Args[2:])) // not os.Exit: the race detector sleeps for a second in it
 	}
 	switch os.Getenv(helperEnv) {
 	case "eat":

@@ -45,7 +45,7 @@ func TestConfigErrors(t *testing.T) {
 		if err == nil || !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
-		if n := len(CheckConfig(c.block)); n != 1 && name != "typo" {
+		if n := len(execconfig.Check(c.block)); n != 1 && name != "typo" {
 			t.Errorf("%s: got %d problems", name, n)
 		}
 	}

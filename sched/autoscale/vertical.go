@@ -112,15 +112,6 @@ func (p Pressure) Observe(r Resource, used float64, now int64) Pressure {
 // obstacle is "" if the command is outdated.
 type GrowthLimit func(cmd state.ScaleTask) (amount int, obstacle string)
 
-// Grow is like GrowWithin, but only the task's scaling block limits the amount.
-//
-// Deprecated: Use GrowWithin with a sched.GrowthPlanner, which checks capacity and quotas.
-func (r Resource) Grow(
-	_ *state.Snapshot, allocs []*state.Alloc, p Pressure, now int64,
-) (*state.ScaleTask, *state.Problem) {
-	return r.GrowWithin(func(cmd state.ScaleTask) (int, string) { return cmd.Resize.To, "" }, allocs, p, now)
-}
-
 // GrowWithin returns the command that raises a resource, if it needs that. If the resource cannot be raised, it returns
 // a problem instead. allocs are the group's CurrentAllocs.
 func (r Resource) GrowWithin(

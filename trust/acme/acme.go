@@ -159,11 +159,6 @@ func (s *Session) register(ctx context.Context) (err error) {
 	return nil
 }
 
-// Order obtains a certificate for host with an HTTP-01 challenge.
-func (s *Session) Order(ctx context.Context, host string) (*Issued, error) {
-	return s.Obtain(ctx, Request{Names: []string{host}})
-}
-
 // Obtain orders a certificate. Its errors have the type *Error.
 func (s *Session) Obtain(ctx context.Context, r Request) (*Issued, error) {
 	if s.Directory == LetsEncrypt && !isPublic(r.Names[0]) {

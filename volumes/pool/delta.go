@@ -37,9 +37,6 @@ const (
 	maxUnit      = 1000 // volumes
 )
 
-// MaxRequestLen is an upper bound of the length of a Request in JSON.
-const MaxRequestLen = 1 << 20
-
 // ErrCorrupt means that a delta is malformed, incomplete, or does not match its checksum.
 var ErrCorrupt = errors.New("invalid delta")
 

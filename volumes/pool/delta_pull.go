@@ -20,10 +20,10 @@ const syncInterval = 32 << 20
 // errNoBase means that the sender and the receiver have no snapshot in common.
 var errNoBase = errors.New("no common snapshot")
 
-// Source returns the delta that Send writes for a request on another node. Pull may call it twice.
+// Source returns the delta that SendWithUnit writes for a request on another node. Stage may call it twice.
 type Source func(ctx context.Context, req *Request) (io.ReadCloser, error)
 
-// PullOptions modify Pull.
+// PullOptions modify Stage.
 type PullOptions struct {
 	// Compare makes the nodes compare all blocks even if they have a snapshot in common. The sender's blocks win.
 	Compare bool
@@ -35,27 +35,16 @@ type PullOptions struct {
 	Unit func(map[string]string) error
 }
 
-// Pulled is the result of Pull.
+// Pulled is the result of Stage.
 type Pulled struct {
 	Snapshot
 	// History lists the primary's snapshots, which PullHistory can fetch.
 	History []Snapshot
 }
 
-// Pull brings a replica up to date, and returns its new snapshot once that is verified and on disk. After a failure the
-// replica still has its previous snapshot. Pull returns ErrExist if the node has the volume's live image, and ErrBusy
-// if the volume is being pulled already.
-func (p *Pool) Pull(ctx context.Context, id string, source Source, opts PullOptions) (Pulled, error) {
-	s, err := p.Stage(ctx, id, source, opts)
-	if err != nil {
-		return Pulled{}, err
-	}
-	defer s.Close()
-	err = p.Commit(ctx, s)
-	return s.Pulled, err
-}
-
-// Stage is like Pull, but the replica changes only with Commit. The caller must close the result.
+// Stage fetches and verifies a replica's next snapshot. The replica changes only with Commit, and the caller must close
+// the result. It returns ErrExist if the node has the volume's live image, and ErrBusy if the volume is being pulled
+// already.
 func (p *Pool) Stage(ctx context.Context, id string, source Source, opts PullOptions) (staged *Staged, err error) {
 	r, err := p.newReceiver(ctx, id, source, opts)
 	if err != nil {

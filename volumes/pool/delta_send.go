@@ -20,13 +20,9 @@ import (
 // keepAliveInterval is how often a sender that has nothing to send yet writes to the stream.
 const keepAliveInterval = 2 * time.Second
 
-// Send writes the delta that turns what req describes into the snapshot that req selects, or else into the named one.
-// It writes nothing if the snapshot does not exist or req is invalid.
-func (p *Pool) Send(ctx context.Context, id, name string, req *Request, w io.Writer) error {
-	return p.SendWithUnit(ctx, id, name, nil, req, w)
-}
-
-// SendWithUnit is like Send, and announces the IDs of the snapshots that CheckpointAll has returned, by volume ID.
+// SendWithUnit writes the delta that turns what req describes into the snapshot that req selects, or else into the
+// named one. It writes nothing if the snapshot does not exist or req is invalid. It announces the IDs of the snapshots
+// that CheckpointAll has returned, by volume ID.
 func (p *Pool) SendWithUnit(ctx context.Context, id, name string, unit map[string]string, req *Request,
 	w io.Writer) error {
 	if err := req.Validate(); err != nil {

@@ -19,7 +19,8 @@
 //
 // # Replication
 //
-// Send writes the difference between two snapshots, and Pull applies it to a clone of the older one. Blocks that two
+// SendWithUnit writes the difference between two snapshots, and Stage applies it to a clone of the older one.
+// Blocks that two
 // snapshots share have the same physical address, so the difference follows from their extent maps. If the nodes have
 // no snapshot in common, they compare hashes of blocks instead. PullHistory copies the other snapshots in the same way.
 // Stage and Commit update the replicas of several volumes atomically.

@@ -23,7 +23,7 @@ func (v Volume) byID(id string) (Snapshot, bool) {
 	return Snapshot{}, false
 }
 
-// PullHistory copies one of the snapshots that Pull has listed, unless the replica has it. It returns
+// PullHistory copies one of the snapshots that Stage has listed, unless the replica has it. It returns
 // ErrNoSpace if the snapshot does not fit.
 func (p *Pool) PullHistory(ctx context.Context, id string, want Snapshot, source Source, opts PullOptions) error {
 	r, err := p.newReceiver(ctx, id, source, opts)

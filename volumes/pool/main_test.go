@@ -217,3 +217,22 @@ func (p *testPool) replicate(from *testPool, opts PullOptions) (Snapshot, *link)
 	check(p.t, from.PruneBases(p.t.Context(), vol, want.ID))
 	return got.Snapshot, l
 }
+
+// Pull brings a replica up to date, and returns its new snapshot once that is verified and on disk. After a failure the
+// replica still has its previous snapshot. Pull returns ErrExist if the node has the volume's live image, and ErrBusy
+// if the volume is being pulled already.
+func (p *Pool) Pull(ctx context.Context, id string, source Source, opts PullOptions) (Pulled, error) {
+	s, err := p.Stage(ctx, id, source, opts)
+	if err != nil {
+		return Pulled{}, err
+	}
+	defer s.Close()
+	err = p.Commit(ctx, s)
+	return s.Pulled, err
+}
+
+// Send writes the delta that turns what req describes into the snapshot that req selects, or else into the named one.
+// It writes nothing if the snapshot does not exist or req is invalid.
+func (p *Pool) Send(ctx context.Context, id, name string, req *Request, w io.Writer) error {
+	return p.SendWithUnit(ctx, id, name, nil, req, w)
+}

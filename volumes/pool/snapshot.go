@@ -269,27 +269,6 @@ func (p *Pool) commitAdmitted(ctx context.Context, dir, image string, s Snapshot
 	return s, err
 }
 
-// Build creates a snapshot with the volume's capacity and the contents that fill writes to an empty directory.
-func (p *Pool) Build(ctx context.Context, id string, s Snapshot, fill func(dir string) error) (Snapshot, error) {
-	v, err := p.Volume(ctx, id)
-	if err != nil {
-		return s, err
-	}
-	dir, _, err := p.live(ctx, id)
-	if err == nil {
-		err = errors.Join(checkUnused(dir, s.Name), p.checkHeadroom(ctx))
-	}
-	if err != nil {
-		return s, err
-	}
-	t, err := p.buildImage(ctx, dir, v.Capacity, fill)
-	if err != nil {
-		return s, err
-	}
-	defer t.discard()
-	return p.commitAdmitted(ctx, dir, t.Name(), s)
-}
-
 // DeleteSnapshot deletes a snapshot, or returns ErrNotFound. Its mounts and transfers are not affected. It returns
 // ErrBusy for the current copy of a replica.
 func (p *Pool) DeleteSnapshot(ctx context.Context, id, name string) error {

@@ -50,13 +50,8 @@ func TestRestoreKeepsThePresent(t *testing.T) {
 		if now, before := p.read("", "file"), p.read("before", "file"); now != "yesterday" || before != "today" {
 			t.Errorf("the volume has %q, and the kept snapshot %q", now, before)
 		}
-		_, err = p.Build(t.Context(), vol, Snapshot{Name: "import"}, func(dir string) error {
-			return os.WriteFile(filepath.Join(dir, "file"), []byte("imported"), 0o600)
-		})
-		check(t, err)
 		check(t, p.DeleteSnapshot(t.Context(), vol, "daily"))
-		if got := snapshotNames(p.volume(vol)); !slices.Equal(got, []string{"before", "import"}) ||
-			p.read("import", "file") != "imported" {
+		if got := snapshotNames(p.volume(vol)); !slices.Equal(got, []string{"before"}) {
 			t.Errorf("snapshots %v", got)
 		}
 	})

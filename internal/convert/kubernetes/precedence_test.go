@@ -40,7 +40,7 @@ func routerFor(t *testing.T, job Job, url string) string {
 		return len(tags[b.Value+".rule"]) - len(tags[a.Value+".rule"])
 	})
 
-	name, _ := rule.NewRouter(entries).Find(httptest.NewRequest(http.MethodGet, "http://"+url, nil))
+	name, _ := rule.NewRouter(entries).FindAmong(httptest.NewRequest(http.MethodGet, "http://"+url, nil), nil)
 	return name
 }
 

@@ -41,10 +41,8 @@ func NewRouter[T any](entries []Entry[T]) *Router[T] {
 	return r
 }
 
-// Find returns the value of the best entry that matches a request. found is false if none matches.
-func (r *Router[T]) Find(req *http.Request) (value T, found bool) { return r.FindAmong(req, nil) }
-
-// FindAmong is like Find, but evaluates only the entries that admit accepts. A nil admit accepts all.
+// FindAmong returns the value of the best entry that matches a request. found is false if none matches. It evaluates
+// only the entries that admit accepts, and a nil admit accepts all.
 func (r *Router[T]) FindAmong(req *http.Request, admit func(T) bool) (value T, found bool) {
 	prepared := newRequest(req)
 	lists := [3][]int{r.byHost[prepared.host], nil, r.anyHost}

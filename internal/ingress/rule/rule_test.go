@@ -183,7 +183,7 @@ func FuzzParse(f *testing.F) {
 			}
 			entries = append(entries, Entry[string]{r, order >> i & 7, text})
 		}
-		got, found := NewRouter(entries).Find(req)
+		got, found := NewRouter(entries).FindAmong(req, nil)
 		slices.SortStableFunc(entries, func(a, b Entry[string]) int { return b.Priority - a.Priority })
 		i := slices.IndexFunc(entries, func(e Entry[string]) bool { return e.Rule.Match(req) })
 		if found != (i >= 0) || found && got != entries[i].Value {
@@ -207,7 +207,7 @@ func BenchmarkRouter(b *testing.B) {
 	req := parseRequest(b, "http://"+entries[5000].Rule.Hosts()[0]+"/api/v1")
 	b.ReportAllocs()
 	for b.Loop() {
-		if v, ok := router.Find(req); !ok || v != 5000 {
+		if v, ok := router.FindAmong(req, nil); !ok || v != 5000 {
 			b.Fatal(v, ok)
 		}
 	}

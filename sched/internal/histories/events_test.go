@@ -178,10 +178,10 @@ func (s *scenario) totalCapacity() (n int) {
 
 // launch advances the time to the next run of a periodic job.
 func (w *world) launch() {
-	_, due := new(sched.Calendar).Launches(w.snap, w.now, w.now)
+	_, due := new(sched.Calendar).LaunchesExcept(w.snap, w.now, w.now, neverPaused)
 	w.now = max(w.now, due)
 
-	cmds, _ := new(sched.Calendar).Launches(w.snap, w.now, w.now)
+	cmds, _ := new(sched.Calendar).LaunchesExcept(w.snap, w.now, w.now, neverPaused)
 	for _, cmd := range cmds {
 		w.decide(cmd)
 	}
@@ -225,3 +225,5 @@ func (w *world) restoreNode() {
 	w.must(state.RegisterNode{Node: &n, Time: w.now})
 	w.checkReturn(n.ID)
 }
+
+func neverPaused(string) bool { return false }

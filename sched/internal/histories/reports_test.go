@@ -22,7 +22,7 @@ func (w *world) problems() []state.Problem {
 	}
 
 	cluster := state.ClusterHealth{Leader: "leader", Voters: 1}
-	overview := sched.Overview(w.snap, cluster, func(string) bool { return true }, at)
+	overview := sched.OverviewWith(w.snap, cluster, func(string) bool { return true }, at, nil)
 	return slices.DeleteFunc(overview.Problems, func(p state.Problem) bool {
 		isService := p.Subject.Type == "service"
 		return p.Subject.ID != subject && !isService
@@ -104,7 +104,7 @@ func (w *world) checkDryRun(before *world) {
 		return
 	}
 
-	plan := sched.DryRun(before.snap, w.job(w.submitted), before.now)
+	plan := sched.DefaultOptions().DryRun(before.snap, w.job(w.submitted), before.now)
 	var sum state.GroupPlan
 	for _, g := range plan.Groups {
 		sum.Unplaced += g.Unplaced

@@ -570,7 +570,8 @@ func (w *world) contains(got string, want ...string) {
 
 // health returns the problems and warnings about volumes.
 func (w *world) health() (text string) {
-	o := sched.Overview(w.snap(), state.ClusterHealth{Leader: "leader"}, func(string) bool { return true }, w.now)
+	cluster := state.ClusterHealth{Leader: "leader"}
+	o := sched.OverviewWith(w.snap(), cluster, func(string) bool { return true }, w.now, nil)
 	for _, p := range slices.Concat(o.Problems, o.Warnings) {
 		if p.Kind == state.ProblemVolume {
 			text += p.Subject.Name + ": " + p.What + ": " + p.Why + "\n"
