@@ -60,7 +60,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Trust = s
 		b.Audit = s
 		b.Alerts = a.alerts
-		b.CheckJob, b.RaisesLevel = jobcheck.CheckResolved, true
+		b.CheckJob = jobcheck.CheckResolved
 		b.CheckQuorum, b.Responds = s.CheckQuorum, s.Responds
 		b.Seal, b.Unseal = trust.Seal, trust.Open
 		b.Issuer = a.cfg.Server.OIDCIssuer
@@ -89,7 +89,6 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Owner, b.Inside, b.Images = a.client, a.client, a.client.Images()
 		b.Volumes, b.Load = a.client.Volumes(), a.client.Load
 		b.CallCSI, b.Usage = a.client.CallCSI, a.client.JobUsage
-		b.NodeLevel = a.client.ClusterLevel
 		b.SendPoolDelta = a.client.SendPoolDelta
 		b.VolumeData = a.client.VolumeData()
 		b.VolumeBackups = a.client.VolumeBackups()

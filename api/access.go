@@ -21,7 +21,7 @@ type AccessInfo struct {
 	// CustomCertificate reports that the responding server presents the certificate from its tls block instead of one
 	// issued by CACert.
 	CustomCertificate bool
-	Level             int `json:",omitempty"` // the feature level; servers that do not support level 6 omit it
+	Level             int `json:",omitempty"` // the cluster's feature level
 	PendingLevel      int `json:",omitempty"` // the level that the responding server supports, if it is higher
 }
 

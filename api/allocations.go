@@ -187,7 +187,7 @@ func (c *Client) StopAllocation(ctx context.Context, id string, w WriteOptions) 
 }
 
 // RescheduleAllocation is like StopAllocation, but a working allocation keeps running until a node has the images and
-// secrets of its replacement. Below feature level 6 it does not wait.
+// secrets of its replacement.
 func (c *Client) RescheduleAllocation(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
 	query := w.stopQuery()
 	query.Set("prepare_first", "true")

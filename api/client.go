@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/drover-io/drover/internal/network/pinned"
@@ -27,7 +28,6 @@ type Config struct {
 	HTTPClient *http.Client // nil to let New create one
 	Dial       func(ctx context.Context, network, addr string) (net.Conn,
 		error) // nil means TCP; ignored with HTTPClient
-	Crowd bool // has no effect
 	// Authority is the PEM-encoded CA certificate that verifies an https:// address, as saved by `drover login`. If it
 	// is empty, the system's root CAs are used.
 	Authority string
@@ -43,6 +43,8 @@ type Client struct {
 	base   url.URL
 	http   *http.Client
 	routes map[string]*Route
+
+	levelChecked *atomic.Bool // the cluster was not found to be too old
 }
 
 // New returns a client for cfg. It does not connect to the agent.
@@ -57,7 +59,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cfg: cfg, base: base, http: cfg.HTTPClient, routes: routesByName()}
+	c := &Client{cfg: cfg, base: base, http: cfg.HTTPClient, routes: routesByName(), levelChecked: new(atomic.Bool)}
 	if c.http == nil {
 		t := newTransport(cfg.Dial, socket)
 		if cfg.Authority != "" {
@@ -137,7 +139,7 @@ func (c *Client) At(addr string) (*Client, error) {
 		return nil, fmt.Errorf("use address %q: a client cannot be redirected to a Unix socket", addr)
 	}
 	other := *c
-	other.cfg.Addr, other.base = addr, base
+	other.cfg.Addr, other.base, other.levelChecked = addr, base, new(atomic.Bool)
 	return &other, nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
 )
 
 // apiCall describes a request before it is encoded and sent.
@@ -100,8 +101,8 @@ func (c *Client) open(ctx context.Context, x apiCall) (io.ReadCloser, error) {
 	return res.Body, nil
 }
 
-// do sends x, retrying when that is safe. The caller must close the response body.
-func (c *Client) do(ctx context.Context, x apiCall) (*http.Response, error) {
+// send sends x, retrying when that is safe. The caller must close the response body.
+func (c *Client) send(ctx context.Context, x apiCall) (*http.Response, error) {
 	rt := c.routes[x.route]
 	req, err := c.request(rt, x)
 	if err != nil {
@@ -226,6 +227,7 @@ func (c *Client) queryOf(x apiCall) url.Values {
 
 func (c *Client) setHeaders(h http.Header, x apiCall) {
 	h.Set(HeaderClient, "go")
+	h.Set(HeaderLevel, strconv.Itoa(state.MaxLevel))
 	if x.recoveryCode != "" {
 		h.Set(HeaderRecovery, x.recoveryCode)
 	}

@@ -144,7 +144,7 @@ func (c *Client) JobDeployment(ctx context.Context, job string, q QueryOptions) 
 }
 
 // JobVerdict reads whether the current version of a job has reached a goal, such as "deployed". With failFast, even a
-// new job must be healthy, as with update.fail_fast. An older server responds with ErrInvalid.
+// new job must be healthy, as with update.fail_fast.
 func (c *Client) JobVerdict(
 	ctx context.Context, job, goal string, failFast bool, q QueryOptions,
 ) (*state.Verdict, QueryMeta, error) {
@@ -183,8 +183,7 @@ func (c *Client) FailDeployment(ctx context.Context, id string, w WriteOptions) 
 	return writeInto[WriteResponse](ctx, c, "deployment.fail", id, w, nil, nil)
 }
 
-// FailDeploymentWithReason is like FailDeployment. From feature level 5 on, the reason becomes the deployment's
-// StatusDescription.
+// FailDeploymentWithReason is like FailDeployment. The reason becomes the deployment's StatusDescription.
 func (c *Client) FailDeploymentWithReason(
 	ctx context.Context, id, reason string, w WriteOptions,
 ) (*WriteResponse, error) {

@@ -65,8 +65,7 @@ type Diagnosis struct {
 // ProbeMeRequest asks an agent to probe the ports of the sender, at the addresses that the cluster has for it.
 type ProbeMeRequest struct {
 	NodeID string
-	// PeerAddr limits the request to one TCP connection to the sender's peer address, which it must equal. Agents
-	// accept it from feature level 5 on.
+	// PeerAddr limits the request to one TCP connection to the sender's peer address, which it must equal.
 	PeerAddr string `json:",omitempty"`
 }
 

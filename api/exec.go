@@ -17,7 +17,7 @@ type ExecRequest struct {
 	Task    string // may be empty if the allocation has one task
 	Command []string
 	TTY     bool // allocate a terminal; stderr is then merged into stdout
-	// User replaces the user of a container, as NAME or UID with an optional :GROUP. Older agents reject it.
+	// User replaces the user of a container, as NAME or UID with an optional :GROUP.
 	User string
 }
 

@@ -20,6 +20,7 @@ const (
 	HeaderAllowed     = "X-Drover-Allowed"       // a server has authorized the request
 	HeaderForwarded   = "X-Drover-Forwarded"     // node ID of the forwarding agent; there is no second hop
 	HeaderClient      = "X-Drover-Client"        // sent by Client to disable translation to Nomad's format
+	HeaderLevel       = "X-Drover-Level"         // the highest feature level that the sender supports
 	HeaderWantDigest  = "Want-Digest"            // requests the Digest header for a snapshot
 	HeaderRecovery    = "X-Drover-Recovery-Code" // decrypts the keys in a snapshot that is being restored
 	HeaderLogCopy     = "X-Drover-Log-Copy"      // says that a log is a server's copy, and how recent it is

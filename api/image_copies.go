@@ -2,10 +2,8 @@ package api
 
 import (
 	"context"
-	"errors"
 	"net/url"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/drover-io/drover/internal/imageshare"
@@ -40,15 +38,9 @@ func (c *Client) UnusedImages(ctx context.Context, q QueryOptions) ([]*state.Ima
 	return readInto[[]*state.Image](ctx, c, "image.unused", "", q, nil)
 }
 
-// UnusedImagesOlderThan is like UnusedImages with another age. With older servers, the local clock counts.
+// UnusedImagesOlderThan is like UnusedImages with another age.
 func (c *Client) UnusedImagesOlderThan(ctx context.Context, age time.Duration, q QueryOptions) ([]*state.Image, error) {
 	unused, _, err := readInto[[]*state.Image](ctx, c, "image.unused", "", q, url.Values{"min_age": {age.String()}})
-	if errors.Is(err, ErrInvalid) && age >= 0 {
-		unused, _, err = c.UnusedImages(ctx, q)
-		unused = slices.DeleteFunc(unused, func(img *state.Image) bool {
-			return max(time.Since(time.Unix(0, img.CreatedAt)), 0) < age
-		})
-	}
 	return unused, err
 }
 

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"reflect"
 
 	"github.com/drover-io/drover/state"
@@ -68,16 +67,12 @@ func (c *Client) Namespace(ctx context.Context, name string, q QueryOptions) (*N
 
 // PutNamespace creates or updates a namespace.
 func (c *Client) PutNamespace(ctx context.Context, n *state.Namespace, w WriteOptions) (*WriteResponse, error) {
-	// A request without Isolated keeps the stored value, but older servers reject the field.
+	// A request without Isolated keeps the stored value.
 	explicit := struct {
 		*state.Namespace
 		Isolated bool
 	}{n, n.Isolated}
-	res, err := writeInto[WriteResponse](ctx, c, "namespace.put", n.Name, w, nil, explicit)
-	if errors.Is(err, ErrInvalid) && !n.Isolated {
-		return writeInto[WriteResponse](ctx, c, "namespace.put", n.Name, w, nil, n)
-	}
-	return res, err
+	return writeInto[WriteResponse](ctx, c, "namespace.put", n.Name, w, nil, explicit)
 }
 
 // DeleteNamespace deletes a namespace without jobs.

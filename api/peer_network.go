@@ -21,8 +21,8 @@ type NetworkRequest struct {
 	Digest     uint64        // digest of the node's table
 	Wait       time.Duration // how long to wait for changes; at most MaxPollWait
 
-	RestartDigest *uint64 `json:",omitempty"` // restart digest of the node's table; nil from agents at feature level 3
-	// ImpairedDigest is that of the node's table. It is nil from agents up to level 4.
+	RestartDigest *uint64 `json:",omitempty"` // restart digest of the node's table
+	// ImpairedDigest is that of the node's table.
 	ImpairedDigest *uint64 `json:",omitempty"`
 
 	Closing <-chan struct{} `json:"-"` // set by the server: closed when it stops

@@ -15,10 +15,10 @@ type RegisterRequest struct {
 	History   History
 	Node      *state.Node
 	// Duplicate reports that the sender has only a copy of the node's data directory, at this path. Nothing is
-	// registered. Node then has no feature level, so that older servers reject the request.
+	// registered.
 	Duplicate string `json:",omitempty"`
 	// CheckDuplicate asks whether a machine responds at the node's pod address before the sender has set that up. The
-	// response then has Duplicate set. Nothing is registered, and Node has no feature level here either.
+	// response then has Duplicate set. Nothing is registered.
 	CheckDuplicate bool `json:",omitempty"`
 	// Again is set if the same process has registered before.
 	Again bool `json:",omitempty"`
@@ -48,7 +48,7 @@ type RegisterResponse struct {
 	LeasePeriod       time.Duration // poll at least this often
 	Pods              PodNetwork    `json:",omitzero"`
 	// Duplicate means that the node was not registered, because it has run on another machine since this data directory
-	// was last used. Only agents of feature level 5 or higher get this response.
+	// was last used.
 	Duplicate bool `json:",omitempty"`
 }
 
@@ -143,8 +143,8 @@ type RunOrder struct {
 	IDs     []string
 	Indexes []int // one for each of IDs
 
-	Volumes *state.VolumeScope `json:",omitempty"` // resolves their volume names; since feature level 4
-	Images  *state.ImageScope  `json:",omitempty"` // the cached images that they may use; since feature level 4
+	Volumes *state.VolumeScope `json:",omitempty"` // resolves their volume names
+	Images  *state.ImageScope  `json:",omitempty"` // the cached images that they may use
 	Moved   bool               `json:",omitempty"` // a Compose service that last ran on another node
 
 	// Deprecated: Plain was never transmitted and is no longer set.

@@ -98,7 +98,7 @@ type PoolAssignment struct {
 	// Namespace is the owner, if it is neither in Key nor the default. The node stores it for a later cluster.
 	Namespace string `json:",omitempty"`
 	// Restore identifies the restore of a snapshot that is replacing the contents. The primary neither mounts nor
-	// replicates the volume meanwhile. From level 7 on.
+	// replicates the volume meanwhile.
 	Restore uint64 `json:",omitempty"`
 	// Grows lets the primary exceed CapacityMB as the volume fills, up to CeilingMB unless that is 0. From level 8 on.
 	Grows     bool  `json:",omitempty"`

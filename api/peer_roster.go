@@ -117,7 +117,6 @@ func (r *Roster) Hear(req *PollRequest, resp *PollResponse, now time.Time) error
 		r.since = 0
 		return err
 	}
-	incomplete := resp.dropSharedAddresses()
 	if req.Since != r.since {
 		return nil // the roster was reset during the poll, so a full poll follows
 	}
@@ -131,10 +130,6 @@ func (r *Roster) Hear(req *PollRequest, resp *PollResponse, now time.Time) error
 		r.nextFullPoll = now.Add(fullPollPeriods*period*3/4 + rand.N(fullPollPeriods*period/2))
 	} else {
 		r.applyIncremental(resp)
-	}
-	if incomplete {
-		r.since = 0
-		return nil
 	}
 	r.since = resp.Index
 	if r.digest != resp.ToRun {
@@ -232,17 +227,4 @@ func (resp *PollResponse) validate() error {
 		}
 	}
 	return nil
-}
-
-// dropSharedAddresses reduces each order that has an IP address to its first allocation, and reports whether it dropped
-// any. Servers up to feature level 4 list further allocations in such an order, although the address is only the first
-// one's. Each following full poll then delivers one more of them with its own address.
-func (resp *PollResponse) dropSharedAddresses() (dropped bool) {
-	for i := range resp.Run {
-		if o := &resp.Run[i]; o.Alloc.Slot > 0 && len(o.IDs) > 1 {
-			o.IDs, o.Indexes = o.IDs[:1], o.Indexes[:1]
-			dropped = true
-		}
-	}
-	return dropped
 }

@@ -67,9 +67,9 @@ type PingResponse struct {
 	ClusterID string
 	Boot      uint64
 	Server    bool
-	Date      int64 `json:",omitempty"` // wall clock, in nanoseconds since the Unix epoch; 0 from older agents
+	Date      int64 `json:",omitempty"` // wall clock, in nanoseconds since the Unix epoch
 
-	PeerAddr   string `json:",omitempty"` // the address that it advertises; older agents need sites for it
+	PeerAddr   string `json:",omitempty"` // the address that it advertises
 	FloatingIP string `json:",omitempty"` // the one that it holds, if its cluster uses sites
 }
 
@@ -134,8 +134,8 @@ type ProgressResponse struct {
 	LastLogTerm  uint64        // that entry's term
 	Readings     []HashReading `json:",omitempty"` // hashes of the state at recent indexes, oldest first
 	Date         int64         `json:",omitempty"` // wall clock, in nanoseconds since the Unix epoch
-	Epoch        string        `json:",omitempty"` // epoch of its state; not sent at feature level 3
-	Generation   uint64        `json:",omitempty"` // restore generation of its state; not sent at feature level 3
+	Epoch        string        `json:",omitempty"` // epoch of its state
+	Generation   uint64        `json:",omitempty"` // restore generation of its state
 
 	Conditions []state.Condition `json:",omitempty"` // those that its agent has raised
 	Leads      bool              `json:",omitempty"` // it is the leader

@@ -14,7 +14,7 @@ type VariablesRequest struct {
 	Below   bool   // treat Path as a prefix, and return all matches that the task may read
 	// Index is the Raft index as of which to read, if it is later than the allocation's own.
 	Index uint64 `json:",omitempty"`
-	// Version selects a version instead. Level 3 servers ignore it.
+	// Version selects a version instead.
 	Version uint64 `json:",omitempty"`
 }
 

@@ -23,7 +23,7 @@ type VolumeOrder struct {
 	Mode     string `json:",omitempty"` // permissions of a new, empty directory
 	UID, GID int    `json:",omitempty"`
 
-	// Check only looks for the directory: VolumeWork.Path is "" if it is missing. Agents below level 5 would create it.
+	// Check only looks for the directory: VolumeWork.Path is "" if it is missing.
 	// Without Name, it lists the directories of all volumes.
 	Check bool `json:",omitempty"`
 	// A Check without Dir looks for any directory of the volume that the node got after this wall-clock time.
@@ -96,7 +96,7 @@ const (
 	VolumeCreateSnapshot  = "create"
 	VolumeDeleteSnapshot  = "delete"
 	VolumeRestoreSnapshot = "restore"
-	VolumeCheckRestore    = "check-restore" // changes nothing; from level 7 on
+	VolumeCheckRestore    = "check-restore" // changes nothing
 	VolumeCheckEmpty      = "check-empty"   // fails if the volume has files; from level 8 on
 	VolumeUpdateSnapshot  = "update"        // takes the snapshots of a unit for a deployment
 )
@@ -119,7 +119,7 @@ type VolumeDataRequest struct {
 	SharedBy string `json:",omitempty"`
 
 	// Restore must equal PoolAssignment.Restore if it is set. The request may then be repeated: an existing KeepAs is
-	// left as it is. From level 7 on, like the two fields below.
+	// left as it is.
 	Restore    uint64 `json:",omitempty"`
 	SnapshotID string `json:",omitempty"` // that Snapshot must have to be restored
 	With       string `json:",omitempty"` // IDs of the volumes that are restored first, separated by spaces

@@ -2,10 +2,8 @@ package api
 
 import (
 	"context"
-	"errors"
 	"reflect"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,12 +19,11 @@ type ApplyRequest struct {
 
 	Preview ApplyPreview `json:",omitzero"` // only for CheckApply
 
-	// Variables are written in the same step as the jobs. CheckApply ignores them. From feature level 6 on.
+	// Variables are written in the same step as the jobs. CheckApply ignores them.
 	Variables []ApplyVariable `json:",omitempty"`
 
 	// Manifests is that of the JobConvertResponse, if the jobs come from Kubernetes manifests. Without it, CheckApply
 	// refuses converted jobs that have their source and lose restrictions; an empty one marks them as job files.
-	// Servers older than feature level 6 reject it.
 	Manifests *ManifestSet `json:",omitempty"`
 }
 
@@ -38,7 +35,7 @@ type ManifestSet struct {
 	Prune   bool                     // delete the objects of the applied jobs that Objects lacks
 }
 
-// ApplyPreview extends what CheckApply predicts. Servers older than feature level 5 reject it.
+// ApplyPreview extends what CheckApply predicts.
 type ApplyPreview struct {
 	// Namespaces are assumed to be written first. They require the permission to write them.
 	Namespaces []state.Namespace `json:",omitempty"`
@@ -55,7 +52,7 @@ type ApplyVariable struct {
 	Path        string
 	Items       map[string]string
 	ModifyIndex uint64 // must match the stored variable's; 0 means it must not exist
-	Merge       bool   `json:",omitempty"` // keep the stored items that Items lacks; from feature level 7 on
+	Merge       bool   `json:",omitempty"` // keep the stored items that Items lacks
 }
 
 // ApplyJob is a job of an ApplyRequest.
@@ -199,12 +196,6 @@ func (c *Client) Stack(ctx context.Context, name string, q QueryOptions) (*Stack
 
 // RevertStack reverts all jobs of a stack to an earlier version of the stack. It sets SkipJobs.
 func (c *Client) RevertStack(ctx context.Context, name string, version uint64, w WriteOptions) (*ApplyResponse, error) {
-	req := StackRevertRequest{Version: version, SkipJobs: true}
-	resp, err := writeInto[ApplyResponse](ctx, c, "stack.revert", name, w, nil, req)
-	if e, ok := errors.AsType[*Error](err); !ok || cause.OfRejection(e.Cause, e.Message) != cause.UnknownField {
-		return resp, err
-	}
-
-	req.SkipJobs = false // an older leader skips none
-	return writeInto[ApplyResponse](ctx, c, "stack.revert", name, w, nil, req)
+	return writeInto[ApplyResponse](ctx, c, "stack.revert", name, w, nil,
+		StackRevertRequest{Version: version, SkipJobs: true})
 }

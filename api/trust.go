@@ -144,7 +144,7 @@ type NewInvitation struct {
 	Server string // peer address to join at
 	Web    string // API address for users
 
-	// BrowserURL is the URL of an agent whose web UI accepts a user's invitation. Older servers omit it.
+	// BrowserURL is the URL of an agent whose web UI accepts a user's invitation.
 	BrowserURL string `json:",omitempty"`
 }
 

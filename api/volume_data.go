@@ -40,7 +40,7 @@ type VolumeSnapshotRequest struct {
 	Name   string `json:",omitempty"` // a new snapshot is named after the time by default
 	NodeID string `json:",omitempty"` // selects among different snapshots with the same name
 	// StopJobs lets a restore stop the jobs that use the volume, and start them again. It then also restores the
-	// volumes that are written together with this one, and requires submit-job for those jobs. From level 7 on.
+	// volumes that are written together with this one, and requires submit-job for those jobs.
 	StopJobs bool `json:",omitempty"`
 }
 

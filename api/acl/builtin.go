@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -62,7 +61,7 @@ func BuiltIn() []*state.ACLPolicy {
 
 // Policy returns the built-in or user-defined policy with the given name, or nil.
 func Policy(snap *state.Snapshot, name string) *state.ACLPolicy {
-	if name == state.PolicyCI && (snap.ACLPolicy(name) != nil || snap.Level() < feature.CIPolicy) {
+	if name == state.PolicyCI && snap.ACLPolicy(name) != nil { // it was stored before the name was reserved
 		return snap.ACLPolicy(name)
 	}
 	if p := builtIn(name); p != nil {

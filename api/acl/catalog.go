@@ -23,8 +23,8 @@ func DefaultCatalogPolicy() *state.ACLPolicy {
 // CatalogNamespaces returns the sorted namespaces whose services the catalog shows without a token.
 func CatalogNamespaces(snap *state.Snapshot) []string {
 	p := snap.ACLPolicy(PolicyCatalog)
-	// From level 4 on, this policy is stored with its Rules. One without was written for tokens before the catalog
-	// existed, and must not show its namespaces to everyone after an upgrade.
+	// This policy is stored with its Rules. One without was written for tokens before the catalog existed, and must
+	// not show its namespaces to everyone.
 	if p == nil || p.Rules == "" {
 		p = DefaultCatalogPolicy()
 	}

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,10 +16,7 @@ func Scopable() []string { return []string{state.PolicyCI, "deployer", "develope
 func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	base, namespace, _ := strings.Cut(name, "@")
 	// A namespace that exists has a valid name, and so no wildcard.
-	if snap.Level() < 4 || !slices.Contains(Scopable(), base) || snap.Namespace(namespace) == nil {
-		return nil
-	}
-	if base == state.PolicyCI && snap.Level() < feature.CIPolicy {
+	if !slices.Contains(Scopable(), base) || snap.Namespace(namespace) == nil {
 		return nil
 	}
 

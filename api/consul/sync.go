@@ -3,7 +3,6 @@ package consul
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -71,7 +70,6 @@ type Server struct {
 // outage describes a series of failed polls.
 type outage struct {
 	since time.Time
-	err   error
 }
 
 // New returns a Server. It has no catalog to serve until Run is called.
@@ -93,7 +91,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 	backoff := pause.Backoff{Initial: retryDelay, Max: retryDelay}
 	return backoff.Poll(ctx, s.poll, func(err error, wait time.Duration) (time.Duration, error) {
-		failed := &outage{time.Now(), err}
+		failed := &outage{time.Now()}
 		if earlier := s.outage.Load(); earlier != nil {
 			failed.since = earlier.since
 		} else {
@@ -139,11 +137,6 @@ func (s *Server) snapshot(ctx context.Context) (*snapshot, error) {
 	case <-s.stopped:
 	case <-ctx.Done():
 	}
-	hint := "check the servers with `drover server members`"
-	if o := s.outage.Load(); o != nil {
-		if e, ok := errors.AsType[*api.Error](o.err); ok && e.Code == api.CodeNoRoute {
-			hint = "upgrade the servers, whose version does not provide it"
-		}
-	}
-	return nil, fmt.Errorf("this agent has not received the catalog from a server yet; %s", hint)
+	return nil, errors.New("this agent has not received the catalog from a server yet; check the servers with " +
+		"`drover server members`")
 }

@@ -185,7 +185,7 @@ func (c *call) setTokenHeaders(h http.Header) {
 
 // setTokenTTL validates and defaults the lifetime of the token that an invitation grants. Afterwards, 0 means that the
 // token never expires.
-func setTokenTTL(snap *state.Snapshot, req *api.InvitationRequest) error {
+func setTokenTTL(req *api.InvitationRequest) error {
 	requested := req.TokenTTL > 0 || req.FixedExpiry
 	switch {
 	case req.Role != state.RoleUser && (requested || req.TokenTTL < 0):
@@ -197,10 +197,7 @@ func setTokenTTL(snap *state.Snapshot, req *api.InvitationRequest) error {
 			req.TokenTTL)
 	case req.TokenTTL < 0 && req.FixedExpiry:
 		return api.NewError(api.CodeInvalid, "", "a token with a fixed expiry needs a lifetime")
-	case requested && snap.Level() < state.RenewalLevel:
-		return api.NewError(api.CodeConflict, "upgrade all servers first",
-			"expiring login tokens require feature level %d", state.RenewalLevel)
-	case req.Role != state.RoleUser, req.TokenTTL < 0, snap.Level() < state.RenewalLevel:
+	case req.Role != state.RoleUser, req.TokenTTL < 0:
 		req.TokenTTL = 0
 	default:
 		req.TokenTTL = cmp.Or(req.TokenTTL, api.DefaultTokenTTL)

@@ -8,7 +8,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/api/server/internal/fields"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -93,25 +92,18 @@ func (c *call) parseRules(p *state.ACLPolicy) (*state.ACLPolicy, error) {
 	if err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %q: %s", p.Name, err)
 	}
-	parsed.Name, parsed.Description, parsed.Rules = p.Name, p.Description, ""
+	parsed.Name, parsed.Description, parsed.Rules = p.Name, p.Description, p.Rules
 	parsed.JobACL, parsed.Semantics = p.JobACL, cmp.Or(p.Semantics, parsed.Semantics)
-	if c.s.b.State.Snapshot().Level() >= 4 {
-		parsed.Rules = p.Rules
-	}
 	return parsed, nil
 }
 
 func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
-	if base, _, _ := strings.Cut(name, "@"); base == state.PolicyCI && snap.Level() < feature.CIPolicy {
-		return api.NewError(api.CodeNotFound, "upgrade all servers to get the built-in policy",
-			"policy %.100q not found", name)
-	}
 	if namespace := api.PolicyScope(name); namespace != "" && snap.Namespace(namespace) == nil {
 		return api.NewError(api.CodeNotFound, "create it with `drover namespace apply`",
 			"namespace %.100q not found", namespace)
 	} else if namespace != "" {
-		return api.NewError(api.CodeNotFound, "at feature level 4 or higher, "+strings.Join(acl.Scopable(), ", ")+
-			" can be limited to a namespace", "policy %.100q not found", name)
+		return api.NewError(api.CodeNotFound, strings.Join(acl.Scopable(), ", ")+" can be limited to a namespace",
+			"policy %.100q not found", name)
 	}
 	if name == acl.PolicyCatalog {
 		return api.NewError(api.CodeNotFound, "store it with `drover acl policy apply` first",
@@ -216,8 +208,7 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 	}
 	p.ExplicitNodeExec, p.WrittenAtLevel = false, 0 // determined by the feature level
 	p.Semantics = semanticsOf(c.s.b.State.Snapshot(), p)
-	if p.Name == acl.PolicyCatalog && p.Rules == "" && c.s.b.FormatPolicy != nil &&
-		c.s.b.State.Snapshot().Level() >= 4 {
+	if p.Name == acl.PolicyCatalog && p.Rules == "" && c.s.b.FormatPolicy != nil {
 		p.Rules = cmp.Or(c.s.b.FormatPolicy(p), "\n") // see acl.CatalogNamespaces
 	}
 	return c.commit(state.PutACLPolicy{RequestID: c.requestID, Policy: p, Time: c.s.b.Now()})

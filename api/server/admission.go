@@ -11,7 +11,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/network/netguard"
-	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -111,9 +110,6 @@ func (c *call) admit(cmd state.Command) error {
 	if err := c.admitConfined(snap, cmd); err != nil {
 		return err
 	}
-	if err := admitAheadOfLevel(snap, cmd); err != nil {
-		return err
-	}
 	if err := c.s.admitPlatforms(snap, cmd); err != nil {
 		return err
 	}
@@ -124,25 +120,6 @@ func (c *call) admit(cmd state.Command) error {
 		return err
 	}
 	return c.admitJobMemory(snap, cmd)
-}
-
-// admitAheadOfLevel enforces the limits of a namespace that applying a command checks only at a later feature level.
-func admitAheadOfLevel(snap *state.Snapshot, cmd state.Command) error {
-	if snap.Level() == state.MaxLevel {
-		return nil
-	}
-
-	for _, a := range storedJobs(snap, cmd) {
-		n := snap.Namespace(a.Job.Namespace)
-		if n == nil || snap.CheckNamespace(a.Job) != nil {
-			continue
-		}
-		if refused := n.Refuses(a.Job); len(refused) > 0 {
-			return api.NewError(api.CodeConflict, "see "+suggest.Inline("namespace status", "", n.Name),
-				"job %q: namespace %q does not allow %s", a.Job.ID, n.Name, refused[0])
-		}
-	}
-	return nil
 }
 
 // spaceTaken returns the volume for which a command takes more space and its node, or nil.

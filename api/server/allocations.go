@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -60,13 +59,8 @@ func stopAlloc(c *call) (*api.WriteResponse, error) {
 		return nil, err
 	}
 	return c.commit(state.StopAlloc{RequestID: c.requestID, AllocID: c.id(), Time: c.s.b.Now(),
-		NoShutdownDelay: noDelay && c.supportsShutdownDelay(),
-		PrepareFirst:    prepare && c.s.b.State.Snapshot().Level() >= feature.PrepareFirst})
+		NoShutdownDelay: noDelay, PrepareFirst: prepare})
 }
-
-// supportsShutdownDelay reports whether the feature level supports shutdown_delay. Below that level there is no delay
-// to skip, but Nomad clients may still send no_shutdown_delay.
-func (c *call) supportsShutdownDelay() bool { return c.s.b.State.Snapshot().Level() >= 3 }
 
 func restartAlloc(c *call, req *api.RestartRequest) (*api.WriteResponse, error) {
 	p := parser{values: c.query}

@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/podlife"
 	"github.com/drover-io/drover/internal/convert/origin"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,7 +16,7 @@ import (
 const maxOriginAttempts = 32
 
 // onlyJobFiles starts the warning that replaces a refusal in a plan or apply without Manifests. Those are the same for
-// manifests as for job files. An older CLI or web UI first sends only manifests to checkApply with their sources.
+// manifests as for job files.
 const onlyJobFiles = "this is accepted from job files, but an apply of manifests will be refused because "
 
 // attachOrigin gives a job from the request's manifests its origin and the count that it keeps.
@@ -89,8 +88,7 @@ func (c *call) checkConversions(snap *state.Snapshot, req *applyEnvelope, jobs [
 	return err
 }
 
-// checkOrigins compares the request's manifests with the jobs in the namespaces where the caller may submit jobs. It
-// then removes the origins from jobs if the cluster cannot store them, in which case it returns no OriginCheck.
+// checkOrigins compares the request's manifests with the jobs in the namespaces where the caller may submit jobs.
 func (c *call) checkOrigins(
 	snap *state.Snapshot, req *applyEnvelope, jobs []*state.Job,
 ) (check *state.OriginCheck, warnings map[*state.Job][]string, err error) {
@@ -121,13 +119,7 @@ func (c *call) checkOrigins(
 		result.Warnings = map[*state.Job][]string{req.undescribed[0]: {onlyJobFiles + refusal.Problem()}}
 	}
 
-	if snap.Level() >= feature.Origins {
-		return &state.OriginCheck{Index: snap.Index(), Close: result.Close}, result.Warnings, nil
-	}
-	for _, j := range jobs {
-		j.Origin = nil
-	}
-	return nil, result.Warnings, nil
+	return &state.OriginCheck{Index: snap.Index(), Close: result.Close}, result.Warnings, nil
 }
 
 func jobsOf(cmd state.ApplyJobs) (jobs []*state.Job) {

@@ -82,9 +82,6 @@ type Backend struct {
 
 	// CheckJob validates the driver configuration of a job whose network modes are resolved. Servers only, optional.
 	CheckJob func(job *state.Job) (warnings []string, err error)
-	// RaisesLevel specifies that the leader automatically raises the feature level of a new cluster, which sets the
-	// cluster's defaults. Jobs that depend on the defaults wait for that. Servers only.
-	RaisesLevel bool
 
 	// UI serves GET requests for / and /ui on the user listener. Every agent, optional.
 	UI http.Handler
@@ -100,8 +97,6 @@ type Backend struct {
 	Secure func() bool
 	// Issuer is the iss claim of workload identities, and the base URL of their discovery. Servers only, optional.
 	Issuer string
-	// NodeLevel returns the cluster's feature level as this node knows it, or 0. Agents that call ServeTasks.
-	NodeLevel func() int
 	// CustomCertificate reports whether the agent presents the certificate of its tls block. nil means no.
 	CustomCertificate func() bool
 

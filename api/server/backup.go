@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/backupapi"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
@@ -51,14 +50,6 @@ func requireBackups(next handler) handler {
 	return func(c *call) error {
 		if c.s.b.Backups == nil {
 			return api.NewError(api.CodeUnavailable, "use a server", "this agent does not take backups")
-		}
-
-		if c.s.b.State.Snapshot().Level() < feature.Backups {
-			e := api.NewError(api.CodeConflict,
-				"upgrade all servers first; if the cluster is new, try again in a moment",
-				"off-site backups require feature level %d", feature.Backups)
-			e.RequiredLevel = feature.Backups
-			return e
 		}
 		return next(c)
 	}

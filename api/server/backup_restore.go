@@ -37,7 +37,7 @@ func (c *call) restorableVolume(snap *state.Snapshot, name string) (*state.Volum
 	if !snap.VolumeExists(o.Key) {
 		o.Namespace = cmp.Or(o.Namespace, c.opts.namespace)
 	}
-	return &o, c.checkVolumeWrite(snap, append([]string{c.opts.namespace}, o.Namespaces()...)...)
+	return &o, c.checkVolumeWrite(append([]string{c.opts.namespace}, o.Namespaces()...)...)
 }
 
 func startRestore(c *call, req *api.BackupRestoreRequest) (*api.BackupRestore, error) {

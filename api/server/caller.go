@@ -89,7 +89,7 @@ func peerCaller(caps map[api.Capability]bool) func(*http.Request) Caller {
 			caller.NodeID = peer.nodeID
 			caller.Capabilities = worker
 			caller.Allowed = false
-			if caller.Via != "" { // older workers forward requests from other nodes, which must not count as their own
+			if caller.Via != "" { // a request from another node must not count as the worker's own
 				caller.Capabilities = relayed
 			}
 		}

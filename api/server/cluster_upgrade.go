@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
@@ -46,14 +45,6 @@ func requireUpgrades(next handler) handler {
 	return func(c *call) error {
 		if c.s.b.Upgrades == nil {
 			return api.NewError(api.CodeUnavailable, "use a server", "this agent does not manage upgrades")
-		}
-
-		if c.s.b.State.Snapshot().Level() < feature.Upgrades {
-			e := api.NewError(api.CodeConflict,
-				"upgrade all servers by hand first; if the cluster is new, try again in a moment",
-				"`drover upgrade` requires feature level %d", feature.Upgrades)
-			e.RequiredLevel = feature.Upgrades
-			return e
 		}
 		return next(c)
 	}
@@ -160,9 +151,26 @@ const finalizeWait = api.LeaderWait - time.Second
 func finalizeUpgrade(c *call) (*api.WriteResponse, error) {
 	out, err := c.commit(state.EndUpgrade{RequestID: c.requestID, Time: c.s.b.Now()})
 	if err == nil {
-		c.awaitLevelFor(state.MaxLevel, finalizeWait-time.Since(c.start))
+		c.awaitMaxLevel(finalizeWait - time.Since(c.start))
 	}
 	return out, err
+}
+
+// awaitMaxLevel waits until the cluster has the feature level of this build, for at most timeout.
+func (c *call) awaitMaxLevel(timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	defer cancel()
+
+	for reached := false; !reached && ctx.Err() == nil; {
+		w := c.s.b.State.Watch(state.KeyIndex())
+		if reached = c.s.b.State.Snapshot().Level() >= state.MaxLevel; !reached {
+			select {
+			case <-w.C():
+			case <-ctx.Done():
+			}
+		}
+		w.Stop()
+	}
 }
 
 func rollBackUpgrade(c *call) (*api.WriteResponse, error) {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -27,10 +26,6 @@ func keepConfinement(snap *state.Snapshot, job *state.Job) {
 // the job would mount a host_volume that gets the name later. It must follow any change to the counts.
 func (c *call) confineVolumes(snap *state.Snapshot, job *state.Job) error {
 	if !c.grant.Confined(c.rt.Capability, job.Namespace) {
-		return nil
-	}
-	if snap.Level() < feature.Docker {
-		c.precedeMigration(snap)
 		return nil
 	}
 
@@ -57,14 +52,6 @@ func (c *call) confineVolumes(snap *state.Snapshot, job *state.Job) error {
 	}
 	job.DenyHostVolumes(sources)
 	return nil
-}
-
-// precedeMigration makes a request that has read a state below level 6 commit before that level, or not at all. The
-// migration then sets NoHostVolume in the job that it stores.
-func (c *call) precedeMigration(snap *state.Snapshot) {
-	if snap.Level() < feature.Docker {
-		c.ctx = feature.CheckedAt(c.ctx, snap.Level())
-	}
 }
 
 // confineRevert gives a command the effect of confineVolumes on the versions that it restores.

@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -180,7 +179,7 @@ func (c *call) putCSIVolumes(register bool) (*api.CSIVolumes, error) {
 func (c *call) putCSIVolume(spec *api.CSIVolume, register bool) (key string, err error) {
 	snap := c.s.b.State.Snapshot()
 	namespace := cmp.Or(spec.Namespace, c.opts.namespace)
-	if err := errs.First(c.checkVolumeWrite(snap, namespace), checkCSILevel(snap, "a CSI volume")); err != nil {
+	if err := c.checkVolumeWrite(namespace); err != nil {
 		return "", err
 	}
 	v, secrets, err := csiapi.Row(spec, namespace, register)
@@ -219,14 +218,6 @@ func (c *call) expandCSIVolume(old *state.Volume, capacityMB int64) (*api.WriteR
 	return c.commit(state.PutCSIVolume{RequestID: c.requestID, Volume: &v, Time: c.s.b.Now()})
 }
 
-func checkCSILevel(snap *state.Snapshot, what string) error {
-	if snap.Level() >= feature.CSI {
-		return nil
-	}
-	return api.NewError(api.CodeConflict, "upgrade all servers first; see `drover server members`",
-		"%s requires feature level %d, but the cluster is at level %d", what, feature.CSI, snap.Level())
-}
-
 // checkCSISources returns an error unless the caller may use the data that a volume refers to, and resolves the name of
 // a volume to clone. Data that belongs to no volume of the cluster counts as that of the plugin's namespace, as do the
 // parameters of a volume whose own namespace has no access to the hosts.
@@ -256,7 +247,7 @@ func (c *call) checkCSISources(snap *state.Snapshot, v, old *state.Volume) error
 	if spec.SnapshotID != "" {
 		namespaces = append(namespaces, owner(csiapi.BySnapshot(snap, plugin.ID, spec.SnapshotID)))
 	}
-	return c.checkVolumeWrite(snap, namespaces...)
+	return c.checkVolumeWrite(namespaces...)
 }
 
 // sealCSISecrets encrypts secrets into v. If they equal those of old, it keeps that ciphertext, so that an unchanged
@@ -344,7 +335,7 @@ func (c *call) removableCSIVolume(snap *state.Snapshot) (*state.Volume, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v, c.checkVolumeWrite(snap, snap.VolumeOwner(v.Key()).SharedWith...)
+	return v, c.checkVolumeWrite(snap.VolumeOwner(v.Key()).SharedWith...)
 }
 
 func deregisterCSIVolume(c *call) (*api.WriteResponse, error) {
@@ -434,7 +425,7 @@ func mountCSIVolume(c *call, req *api.CSIMountRequest) (resp *api.CSIMountRespon
 	return resp, cmp.Or(err, waitErr)
 }
 
-// checkCSI returns an error unless the cluster supports a job's use of CSI and the caller has the capabilities for it.
+// checkCSI returns an error unless the caller has the capabilities for a job's use of CSI.
 func (c *call) checkCSI(job *state.Job) error {
 	if job == nil {
 		return nil
@@ -456,9 +447,6 @@ func (c *call) checkCSI(job *state.Job) error {
 				"permission denied: job %s uses %s, which requires %s in namespace %q", job.ID, use.what, use.need,
 				job.Namespace)
 			c.audit(c.r.URL.Path, err)
-			return err
-		}
-		if err := checkCSILevel(snap, "job "+job.ID+": "+use.what); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -56,12 +55,7 @@ func (c *call) checkMountGroup(snap *state.Snapshot, v *state.Volume) error {
 	unable := func(t state.CSIPluginTask) bool {
 		return t.Healthy && !slices.Contains(t.NodeCapabilities, "VOLUME_MOUNT_GROUP")
 	}
-	switch p := c.csiPlugins(snap)[v.CSI.PluginID]; {
-	case v.GID == 0:
-	case snap.Level() < feature.CSIRecovery:
-		return api.NewError(api.CodeConflict, "upgrade all servers first; see `drover server members`",
-			"volume %s: gid requires feature level %d", v.Name, feature.CSIRecovery)
-	case p != nil && slices.ContainsFunc(p.Nodes, unable):
+	if p := c.csiPlugins(snap)[v.CSI.PluginID]; v.GID != 0 && p != nil && slices.ContainsFunc(p.Nodes, unable) {
 		return api.NewError(api.CodeInvalid, "remove gid, and change the files' group in a prestart task",
 			"volume %s: plugin %s does not have the capability VOLUME_MOUNT_GROUP", v.Name, p.ID)
 	}

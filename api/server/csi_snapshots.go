@@ -209,7 +209,7 @@ func deleteCSISnapshot(c *call) (*api.WriteResponse, error) {
 		return nil, err
 	}
 	owner := cmp.Or(source, &state.Volume{Namespace: controller.Namespace}).Namespace
-	if err := c.checkVolumeWrite(snap, owner); err != nil {
+	if err := c.checkVolumeWrite(owner); err != nil {
 		return nil, err
 	}
 

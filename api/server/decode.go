@@ -46,8 +46,7 @@ func decode(data []byte, into any, strict bool) error {
 	return nil
 }
 
-// badBody converts a JSON decoding error into an API error. Released clients match the prefix "the body has an unknown
-// field " to detect an older agent, so that message must not change.
+// badBody converts a JSON decoding error into an API error.
 func badBody(err error, t reflect.Type) *api.Error {
 	if name, ok := body.UnknownField(err); ok {
 		return withCause(cause.UnknownField, api.NewError(api.CodeInvalid,

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
@@ -198,11 +197,8 @@ func pauseDeployment(c *call, req *api.PauseRequest) (*api.WriteResponse, error)
 func failDeployment(c *call) (*api.WriteResponse, error) {
 	const maxReasonBytes = 1000
 
-	cmd := state.SteerRollout{Do: state.RolloutFail}
-	if c.s.b.State.Snapshot().Level() >= cause.Level {
-		cmd.Reason = state.PlainText(strings.Join(strings.Fields(c.query.Get("reason")), " "), maxReasonBytes)
-	}
-	return c.updateDeployment("", cmd)
+	reason := state.PlainText(strings.Join(strings.Fields(c.query.Get("reason")), " "), maxReasonBytes)
+	return c.updateDeployment("", state.SteerRollout{Do: state.RolloutFail, Reason: reason})
 }
 
 func setAllocHealth(c *call, req *api.AllocHealthRequest) (*api.WriteResponse, error) {

@@ -40,8 +40,7 @@ func asError(err error) (e *api.Error, known bool) {
 		return withCause(cause.IndexMismatch, api.NewError(api.CodeConflict,
 			"read the object again and retry with the new index", "%s", trimErrorKind(err))), true
 	case errors.Is(err, state.ErrLevel):
-		e = api.NewError(api.CodeConflict, "upgrade all servers first, and end a `drover upgrade` with `drover "+
-			"upgrade finalize`; if the cluster is new, try again in a moment", "%s", err)
+		e = api.NewError(api.CodeConflict, api.UpgradeHint, "%s", err)
 		if level, ok := errors.AsType[state.LevelError](err); ok {
 			e.RequiredLevel = level.Required
 		}

@@ -110,6 +110,6 @@ func execAlloc(c *call) error {
 	}
 	x := execServer{c: c, conn: conn, firstMessage: make(chan struct{})}
 	x.lastSeen.update()
-	x.serve(ctx, run, req.TTY, (&parser{values: c.query}).flag("ws_handshake"))
+	x.serve(ctx, run, req.TTY)
 	return nil
 }

@@ -103,7 +103,7 @@ func FuzzExecFrames(f *testing.F) {
 		served := make(chan struct{})
 		wg.Go(func() {
 			defer close(served)
-			x.serve(t.Context(), commandOf(kind), kind&8 != 0, kind&4 != 0)
+			x.serve(t.Context(), commandOf(kind), kind&8 != 0)
 		})
 		wg.Go(func() { _, _ = io.Copy(io.Discard, remote) })
 		_ = remote.SetWriteDeadline(time.Now().Add(10 * time.Second))

@@ -50,7 +50,7 @@ type execServer struct {
 }
 
 // serve runs the command until it exits, the client disconnects or ctx is done, and then sends the result.
-func (x *execServer) serve(ctx context.Context, run ExecFunc, tty, handshake bool) {
+func (x *execServer) serve(ctx context.Context, run ExecFunc, tty bool) {
 	defer func() { _ = x.conn.CloseNow() }() // sendResult does the graceful close
 	ctx, cancel := context.WithCancelCause(ctx)
 	stdin, feed := io.Pipe()
@@ -60,7 +60,7 @@ func (x *execServer) serve(ctx context.Context, run ExecFunc, tty, handshake boo
 	defer func() { _ = stdin.Close() }() // never fails
 	defer cancel(nil)
 	wg.Go(func() {
-		err := x.c.s.b.Panics.Do(panics.API, func() error { return x.readInput(ctx, feed, resize, handshake) })
+		err := x.c.s.b.Panics.Do(panics.API, func() error { return x.readInput(ctx, feed, resize) })
 		_ = feed.CloseWithError(io.EOF) // never fails
 		cancel(err)
 	})
@@ -92,18 +92,14 @@ func (x *execServer) awaitSize(ctx context.Context) {
 }
 
 // readInput forwards the client's input until the client disconnects, and returns the reason for stopping.
-func (x *execServer) readInput(ctx context.Context, feed *io.PipeWriter, resize chan api.TTYSize,
-	handshake bool) error {
+func (x *execServer) readInput(ctx context.Context, feed *io.PipeWriter, resize chan api.TTYSize) error {
 	signalFirst := sync.OnceFunc(func() { close(x.firstMessage) })
-	for first := true; ; first = false {
+	for {
 		_, data, err := x.conn.Read(ctx)
 		if err != nil {
 			return errClientGone
 		}
 		x.lastSeen.update()
-		if first && handshake {
-			continue // an agent at feature level 3 forwards the handshake instead of consuming it
-		}
 		in, err := decodeExecInput(data)
 		if err != nil {
 			return err

@@ -340,13 +340,9 @@ func (b *relayedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// stop ends the transport's reads, and returns the error that one of them got before. If source is not nil, it is
-// closed to interrupt a read.
-func (b *relayedBody) stop(source io.Closer) error {
+// stop ends the transport's reads, and returns the error that one of them got before.
+func (b *relayedBody) stop() error {
 	b.stopped.Store(true)
-	if source != nil {
-		_ = source.Close() // read-only
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.err

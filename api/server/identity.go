@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"math/big"
 	"net"
 	"net/http"
@@ -111,14 +109,13 @@ func (c *call) signingKey() (*state.DataKey, error) {
 	return nil, api.NewError(api.CodeUnavailable, "try again", "the cluster has no signing key yet")
 }
 
-// rotateKeys creates a data key and, if the cluster supports it, a signing key.
-func (c *call) rotateKeys(requestID string) (err error) {
-	var signingKey []byte
-	if c.s.b.State.Snapshot().Level() >= state.IdentityLevel {
-		if signingKey, err = identity.NewKey(); err != nil {
-			return err
-		}
+// rotateKeys creates a data key and a signing key.
+func (c *call) rotateKeys(requestID string) error {
+	signingKey, err := identity.NewKey()
+	if err != nil {
+		return err
 	}
+
 	after := ""
 	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
 		after = key.ID
@@ -166,49 +163,26 @@ func (c *call) readsOwnServices() bool {
 	return c.opts.namespace == w.Namespace || list && c.opts.namespace == api.AllNamespaces
 }
 
-// dropIdentities removes the identities of a job, with a warning, if the cluster cannot store them yet. Earlier
-// releases accepted such a job.
-func (c *call) dropIdentities(job *state.Job, warnings []string) (*state.Job, []string) {
-	without := job.WithoutIdentities()
-	if without == job {
-		return job, warnings
-	}
-	if c.defaultsPending(c.s.b.State.Snapshot()) {
-		c.awaitLevel(2) // the first raise goes as far as the servers support
-	}
-	if c.s.b.State.Snapshot().Level() >= state.IdentityLevel {
-		return job, warnings
-	}
-	return without, append(warnings, fmt.Sprintf("identity is ignored: tokens require feature level %d; run the job "+
-		"again once all servers are upgraded", state.IdentityLevel))
-}
-
 // ServeTasks serves the tasks of this node through the middleware layer, until ctx is done. The remote address of a
 // connection must name its task.
 func (s *Server) ServeTasks(ctx context.Context, l net.Listener, layer func(http.Handler) http.Handler) error {
-	if s.b.NodeLevel == nil {
-		return errors.New("serve tasks: backend is missing NodeLevel")
-	}
 	return s.serve(ctx, s.limitTasks(l), s.requireToken(s.withReservation(layer(s.tasks))), &s.taskConns)
 }
 
 // requireToken rejects the requests of tasks that the anonymous policy or an open cluster would otherwise allow.
 func (s *Server) requireToken(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch token, open := credential(r.Header), !s.b.Secure(); {
-		case token == "" || open && !identity.IsToken(token):
-			w.Header().Set("Content-Type", "application/json")
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			w.Header().Set(api.HeaderError, api.CodeForbidden)
-			w.WriteHeader(http.StatusUnauthorized)
-			_ = json.NewEncoder(w).Encode(api.NewError(api.CodeForbidden, // the task may have disconnected
-				"add identity { env = true } to the task, and send $NOMAD_TOKEN in the header X-Nomad-Token",
-				"the task API requires a token"))
-		case open && s.b.NodeLevel() < state.IdentityLevel: // older servers would allow everything
-			writeError(w, api.NewError(api.CodeUnavailable, "check the servers with `drover server members`",
-				"this node has not reached a server that verifies workload identities"))
-		default:
+		if token := credential(r.Header); token != "" && (s.b.Secure() || identity.IsToken(token)) {
 			next.ServeHTTP(w, r)
+			return
 		}
+
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("WWW-Authenticate", "Bearer")
+		w.Header().Set(api.HeaderError, api.CodeForbidden)
+		w.WriteHeader(http.StatusUnauthorized)
+		_ = json.NewEncoder(w).Encode(api.NewError(api.CodeForbidden, // the task may have disconnected
+			"add identity { env = true } to the task, and send $NOMAD_TOKEN in the header X-Nomad-Token",
+			"the task API requires a token"))
 	})
 }

@@ -51,20 +51,18 @@ func TestTaskAPIRequiresToken(t *testing.T) {
 	const jwt = "eyJh.b.c"
 	for _, c := range []struct {
 		secure bool
-		level  int
 		header http.Header
 		want   int
 	}{
-		{true, 4, http.Header{}, http.StatusUnauthorized},
-		{true, 3, http.Header{"X-Nomad-Token": {"secret"}}, http.StatusOK},
-		{true, 4, http.Header{"Authorization": {"Bearer " + jwt}}, http.StatusOK},
-		{false, 4, http.Header{}, http.StatusUnauthorized},
-		{false, 4, http.Header{"X-Nomad-Token": {"anything"}}, http.StatusUnauthorized},
-		{false, 4, http.Header{"X-Nomad-Token": {jwt}, api.TokenHeader: {"anything"}}, http.StatusUnauthorized},
-		{false, 4, http.Header{"X-Nomad-Token": {jwt}}, http.StatusOK},
-		{false, 3, http.Header{"X-Nomad-Token": {jwt}}, http.StatusServiceUnavailable},
+		{true, http.Header{}, http.StatusUnauthorized},
+		{true, http.Header{"X-Nomad-Token": {"secret"}}, http.StatusOK},
+		{true, http.Header{"Authorization": {"Bearer " + jwt}}, http.StatusOK},
+		{false, http.Header{}, http.StatusUnauthorized},
+		{false, http.Header{"X-Nomad-Token": {"anything"}}, http.StatusUnauthorized},
+		{false, http.Header{"X-Nomad-Token": {jwt}, api.TokenHeader: {"anything"}}, http.StatusUnauthorized},
+		{false, http.Header{"X-Nomad-Token": {jwt}}, http.StatusOK},
 	} {
-		s := &Server{b: Backend{Secure: func() bool { return c.secure }, NodeLevel: func() int { return c.level }}}
+		s := &Server{b: Backend{Secure: func() bool { return c.secure }}}
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/v1/jobs", nil)
 		r.Header = c.header
 		s.requireToken(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)

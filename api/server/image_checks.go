@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/imageupdate"
 	"github.com/drover-io/drover/state"
 )
@@ -24,7 +23,6 @@ const (
 
 // listOutdated checks the tags of the jobs that the caller may read. It records the results like a scheduled check.
 func listOutdated(c *call) ([]state.NewerImage, error) {
-	c.awaitLevel(feature.NewerImages)
 	snap := c.s.b.State.Snapshot()
 	switch {
 	case snap.Passive():
@@ -97,7 +95,7 @@ func (r *readerChecks) take(namespace string) bool {
 // watchTags implements imageupdate.Watcher.
 func (s *Server) watchTags(ctx context.Context, schedule *imageupdate.Schedule) error {
 	snap := s.b.State.Snapshot()
-	if snap.Passive() || snap.Level() < feature.NewerImages {
+	if snap.Passive() {
 		return nil
 	}
 	if !snap.SchedulerConfig().ChecksImages() {

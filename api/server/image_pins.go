@@ -146,15 +146,12 @@ func (c *call) queryRegistry(
 	case <-time.After(ownQueryLead):
 	}
 
-	others, onlyOlder := c.queryNodes(ctx, j, g, q, settled)
+	others := c.queryNodes(ctx, j, g, q, settled)
 	if n := len(others); n > 0 && settled(others[n-1]) {
 		return others[n-1]
 	}
 
 	<-answered
-	if onlyOlder && !settled(answer) && answer.Code == api.CodeForbidden {
-		answer.Code = "" // they cannot be asked, and may have credentials
-	}
 	for _, got := range others {
 		hasBetterReason := answer.Code == "" && (answer.Cause == "" || got.Code != "" || got.Cause != "")
 		if !settled(answer) && hasBetterReason {
@@ -164,15 +161,15 @@ func (c *call) queryRegistry(
 	return answer
 }
 
-// queryNodes asks nodes in turn, until an answer is settled. onlyOlder is set if no suitable node supports queries.
+// queryNodes asks nodes in turn, until an answer is settled.
 func (c *call) queryNodes(
 	ctx context.Context, j *state.Job, g *state.TaskGroup, q api.ImageQuestion, settled func(api.ImageAnswer) bool,
-) (answers []api.ImageAnswer, onlyOlder bool) {
+) (answers []api.ImageAnswer) {
 	if ctx.Err() != nil || c.s.b.Decider.Suits == nil {
-		return nil, false
+		return nil
 	}
 	snap := c.s.b.State.Snapshot()
-	nodes, older := pinning.Nodes(snap, j, c.s.b.Decider.Suits(snap, j, g))
+	nodes := pinning.Nodes(snap, j, c.s.b.Decider.Suits(snap, j, g))
 
 	ctx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
 	defer cancel()
@@ -191,7 +188,7 @@ func (c *call) queryNodes(
 			break
 		}
 	}
-	return answers, older && len(nodes) == 0
+	return answers
 }
 
 // queryRegistry asks a registry from this agent.

@@ -15,7 +15,7 @@ import (
 
 // This file lets a caller who may deploy to a namespace manage the images of its share, without api.CapImageWrite.
 
-// shareLimitParameter tells the receiving node that an import goes into a share. An older node rejects it.
+// shareLimitParameter tells the receiving node that an import goes into a share.
 const shareLimitParameter = "namespace_limit"
 
 // shareImporter is an optional extension of Images.

@@ -85,9 +85,6 @@ func listIngress(c *call, snap *state.Snapshot) ([]state.IngressRoute, error) {
 }
 
 func (c *call) configureIngress(cmd state.ConfigureIngress) (*api.WriteResponse, error) {
-	if err := c.awaitDefaults(); err != nil {
-		return nil, err
-	}
 	cmd.RequestID, cmd.Time = c.requestID, c.s.b.Now()
 	return c.commit(cmd)
 }

@@ -33,7 +33,6 @@ func (c *call) updateJob(
 		if err != nil {
 			return nil, err
 		}
-		c.precedeMigration(snap) // which changes jobs, but not their index
 
 		job, err := edit(snap, old)
 		if err == nil && scale == nil && len(imagevolume.Candidates(snap, job)) > 0 {
@@ -84,7 +83,7 @@ func (c *call) updateCommand(snap *state.Snapshot, old, job *state.Job,
 		RequestID: c.requestID, Job: job, EnforceIndex: true, JobModifyIndex: old.JobModifyIndex, Time: c.s.b.Now(),
 		Scales: scale != nil, Submission: snap.Submission(job.Namespace, job.ID, job.Version),
 	}
-	if scale != nil && snap.Level() >= 4 {
+	if scale != nil {
 		cmd.ScaleMessage = scale.Message
 	}
 	return cmd, nil

@@ -8,7 +8,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -75,10 +74,7 @@ func (c *call) dispatch(cmd state.DispatchJob) (*api.DispatchResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd.Time = c.s.b.Now()
-	if c.s.b.State.Snapshot().Level() >= feature.ImagePlatforms {
-		cmd.Reason = warning
-	}
+	cmd.Time, cmd.Reason = c.s.b.Now(), warning
 
 	res, err := propose[state.RegisterJobResult](c, cmd)
 	if err != nil {

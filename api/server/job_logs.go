@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
@@ -270,12 +269,7 @@ func (j *jobLogs) read(ctx context.Context, p *nodeLogs, first bool) error {
 	if err != nil {
 		return err
 	}
-	return client.NodeLogs(ctx, j.requestFor(p), func(line api.LogLine) error {
-		if line.Alloc != "" && p.node.Level < feature.LogTimes {
-			line.Approximate = true
-		}
-		return emit(line)
-	})
+	return client.NodeLogs(ctx, j.requestFor(p), emit)
 }
 
 // requestFor returns the request for a part: the client's request at first, and the missing lines on a retry.

@@ -187,22 +187,6 @@ func groupOf(j *state.Job, name string) (int, error) {
 		"job %s has no task group %q; it has %s", j.ID, name, strings.Join(names, ", "))
 }
 
-// dropScaling removes the scaling blocks and resize settings of a job while the cluster cannot store them, and returns
-// a warning if it did.
-func dropScaling(snap *state.Snapshot, job *state.Job) (warnings []string) {
-	if snap.Level() >= 4 || !job.HasScaling() && !job.HasResizing() {
-		return nil
-	}
-	for i := range job.TaskGroups {
-		g := &job.TaskGroups[i]
-		g.Scaling = nil
-		for k := range g.Tasks {
-			g.Tasks[k].ScalingPolicies, g.Tasks[k].Resources.Resize = nil, ""
-		}
-	}
-	return []string{"scaling is ignored until all servers are upgraded; run the job again afterwards"}
-}
-
 func readScaleStatus(c *call, snap *state.Snapshot) (*api.JobScaleStatus, error) {
 	j, err := c.job(snap)
 	if err != nil {

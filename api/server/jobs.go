@@ -94,9 +94,6 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKeepsNewSettings(c.s.b.State.Snapshot(), job, req); err != nil {
-		return nil, err
-	}
 	pins, err := pinImages(c.s.b.State.Snapshot(), job, req.Pin)
 	if err != nil {
 		return nil, err
@@ -168,8 +165,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	job.NodePool = c.jobSnapshot().PoolFor(job)
 	warnings = append(warnings, reserveMemoryLimits(c.jobSnapshot(), job)...)
 	warnings = append(warnings, withoutRunFields(c.s.b.State.Snapshot(), job)...)
-	job, warnings = c.dropIdentities(job, warnings)
-	job, warnings, err = c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))
+	job, warnings, err = c.resolveNetworks(job, warnings)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -197,7 +193,7 @@ func stopJob(c *call) (*api.WriteResponse, error) {
 	}
 	return c.commit(state.StopJob{
 		RequestID: c.requestID, Namespace: c.opts.namespace, JobID: c.id(), Purge: purge, Time: c.s.b.Now(),
-		NoShutdownDelay: noDelay && c.supportsShutdownDelay(),
+		NoShutdownDelay: noDelay,
 	})
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/logview"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
@@ -70,7 +69,7 @@ func listDeletedLogs(c *call, req *api.DeletedLogs) (*api.DeletedLogs, error) {
 // mayBeDeleted reports whether a node may have deleted logs of which the servers have a copy.
 func mayBeDeleted(snap *state.Snapshot, a *state.Alloc) bool {
 	n := snap.Node(a.NodeID)
-	copies := n != nil && n.Level >= feature.LogSettings && n.Status != state.NodeStatusDown
+	copies := n != nil && n.Status != state.NodeStatusDown
 	return copies && !a.IsToRun() && a.HasStarted()
 }
 
@@ -138,10 +137,6 @@ type foundCopies struct {
 func (c *call) findCopies(ctx context.Context, nodeID string, req *api.LogCopiesRequest) *foundCopies {
 	found := &foundCopies{memory: limit.Claim{Pool: &c.s.copyMemory, Group: c.sender.team}}
 	snap := c.s.b.State.Snapshot()
-	if n := snap.Node(nodeID); n != nil && min(n.Level, snap.Level()) < feature.LogSettings {
-		found.note = "its logs are missing, because they are copied only once its agent and all servers are upgraded"
-		return found
-	}
 	if !snap.RetainsLogs() {
 		found.note = "its logs are missing, because log retention is off"
 		return found

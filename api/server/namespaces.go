@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/network/shortnames"
 	"github.com/drover-io/drover/state"
 )
@@ -47,8 +46,8 @@ func readNamespace(c *call, snap *state.Snapshot) (*api.NamespaceView, error) {
 		return nil, errNamespaceNotFound(c.id())
 	}
 	v := namespaceView(snap, n)
-	oldAgents, hostNetwork := snap.IsolationGaps(n.Name)
-	v.Warnings = slices.Concat(violations(snap, n), oldAgents, hostNetwork)
+	_, hostNetwork := snap.IsolationGaps(n.Name)
+	v.Warnings = slices.Concat(violations(snap, n), hostNetwork)
 	if n.ShortNames == nil && shortnames.Withheld(snap, n) {
 		v.Warnings = append(v.Warnings, fmt.Sprintf("%s; an operator can allow the short names with `%s`",
 			shortnames.Describe(n), shortnames.AllowCommand(n)))
@@ -111,7 +110,7 @@ func putNamespace(c *call, n *state.Namespace) (*api.WriteResponse, error) {
 func (c *call) trustCreatedNamespaces(cmd state.Command, index uint64) {
 	snap := c.s.b.State.Snapshot()
 	_, explicit := cmd.(state.PutNamespace)
-	mayHaveCreated := !explicit && snap.Level() >= feature.ShortNames && snap.RoutePolicyIndex() >= index
+	mayHaveCreated := !explicit && snap.RoutePolicyIndex() >= index
 	if !mayHaveCreated || c.grant.Rights == nil || !c.grant.Allows(api.CapOperatorWrite, "") {
 		return
 	}

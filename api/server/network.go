@@ -17,19 +17,12 @@ func networkHandlers() handlers {
 	}
 }
 
-func readNetworkConfig(c *call, snap *state.Snapshot) (*api.NetworkConfig, error) {
+func readNetworkConfig(_ *call, snap *state.Snapshot) (*api.NetworkConfig, error) {
 	s := snap.NetworkSettings()
-	cfg := &api.NetworkConfig{DefaultMode: snap.DefaultNetworkMode(), Encryption: s.EncryptionMode(), MTU: &s.MTU}
-	if c.defaultsPending(snap) {
-		cfg.DefaultMode = state.NetworkBridge
-	}
-	return cfg, nil
+	return &api.NetworkConfig{DefaultMode: snap.DefaultNetworkMode(), Encryption: s.EncryptionMode(), MTU: &s.MTU}, nil
 }
 
 func setNetworkConfig(c *call, req *api.NetworkConfig) (*api.WriteResponse, error) {
-	if err := c.awaitDefaults(); err != nil {
-		return nil, err
-	}
 	if err := checkPodMTU(c.s.b.State.Snapshot(), req); err != nil {
 		return nil, err
 	}
@@ -67,35 +60,14 @@ func checkPodMTU(snap *state.Snapshot, req *api.NetworkConfig) error {
 }
 
 func readJobDefaults(c *call, snap *state.Snapshot) (*api.JobDefaults, error) {
-	if c.defaultsPending(snap) || snap.PrivateNetworkDefault(c.opts.namespace) {
+	if snap.PrivateNetworkDefault(c.opts.namespace) {
 		return &api.JobDefaults{NetworkMode: state.NetworkBridge}, nil
 	}
 	return &api.JobDefaults{NetworkMode: state.NetworkHost}, nil
 }
 
-// defaultsPending reports whether the leader is about to set the defaults of a new cluster.
-func (c *call) defaultsPending(snap *state.Snapshot) bool { return c.s.b.RaisesLevel && snap.IsNew() }
-
-// awaitDefaults waits until a new cluster has stored its defaults.
-func (c *call) awaitDefaults() error {
-	if !c.defaultsPending(c.s.b.State.Snapshot()) {
-		return nil
-	}
-	c.awaitLevel(2) // the first raise sets the defaults, whichever level it reaches
-	if c.defaultsPending(c.s.b.State.Snapshot()) {
-		return api.NewError(api.CodeConflict, "try again once all servers are running: see `drover server members`",
-			"the cluster was just created and not every server has contacted the leader yet")
-	}
-	return nil
-}
-
 // resolveNetworks applies the default network mode to a job and appends to its warnings.
 func (c *call) resolveNetworks(job *state.Job, warnings []string) (*state.Job, []string, error) {
-	if job.HasContainers() {
-		if err := c.awaitDefaults(); err != nil {
-			return nil, nil, err
-		}
-	}
 	job, onHost := c.jobSnapshot().ResolveNetworks(job)
 	if len(onHost) == 0 || c.s.b.CheckJob == nil {
 		return job, append(warnings, onHost...), nil

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -39,7 +38,9 @@ func removeNode(c *call) (*api.NodeRemoval, error) {
 	if err := c.removeRaftPeer(); err != nil {
 		return nil, err
 	}
-	done, err := c.commitRemoval(snap, m)
+	done, err := c.commit(state.RemoveNode{
+		RequestID: c.requestID, NodeID: m.id, Name: m.name, Server: m.server, Time: c.s.b.Now(),
+	})
 	if err == nil {
 		err = c.removeRaftPeer() // the server may have been joining
 	}
@@ -52,42 +53,16 @@ func removeNode(c *call) (*api.NodeRemoval, error) {
 	return out, nil
 }
 
-// checkRemovable returns an error if the node cannot be removed now. Released clients match "needs level" in a conflict
-// to detect a partly upgraded cluster, so that phrase must stay.
+// checkRemovable returns an error if the node cannot be removed now.
 func (c *call) checkRemovable(snap *state.Snapshot, m *knownAgent) error {
 	switch {
 	case !snap.Secured() && snap.Keyring() != nil:
 		return api.NewError(api.CodeConflict, "wait until `drover operator ca status` shows that it is secure",
 			"cannot remove %s while the cluster is being secured", m.name)
-	case !snap.Secured() && snap.Level() < feature.NodeRemoval:
-		e := api.NewError(api.CodeConflict,
-			"upgrade all servers first; until then use `drover agent leave --drain` or `drover node lost`",
-			"cannot remove %s: an open cluster needs level %d to prevent the node from rejoining", m.name,
-			feature.NodeRemoval)
-		e.RequiredLevel = feature.NodeRemoval
-		return e
 	case c.s.b.CheckQuorum != nil:
 		return c.s.b.CheckQuorum(c.ctx, m.id)
 	}
 	return nil
-}
-
-func (c *call) commitRemoval(snap *state.Snapshot, m *knownAgent) (*api.WriteResponse, error) {
-	if snap.Level() >= feature.NodeRemoval {
-		return c.commit(state.RemoveNode{
-			RequestID: c.requestID, NodeID: m.id, Name: m.name, Server: m.server, Time: c.s.b.Now(),
-		})
-	}
-	done := &api.WriteResponse{Index: snap.Index(), RequestID: c.requestID}
-	var err error
-	if snap.TrustedNode(m.id) != nil {
-		done, err = c.commit(state.Expel{RequestID: c.requestID, NodeID: m.id, Time: c.s.b.Now()})
-	}
-	if err == nil && snap.Node(m.id) != nil {
-		_, err = propose[any](c, state.DeclareNodeLost{RequestID: c.requestID + "-lost", NodeID: m.id,
-			Time: c.s.b.Now()})
-	}
-	return done, err
 }
 
 // removeRaftPeer removes the node from the Raft configuration, if it is a peer.

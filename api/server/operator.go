@@ -174,7 +174,7 @@ func setSchedulerConfig(c *call, req *api.SchedulerConfigRequest) (*api.Schedule
 		},
 	}
 	if p := req.PreemptionConfig; p != nil && *p == c.s.b.State.Snapshot().Preemption() {
-		// omit it if unchanged, so that a cluster at an older feature level accepts the command
+		// An unchanged default is not stored as a choice.
 		cmd.Config.PreemptionConfig = nil
 	}
 	if c.query.Has("cas") {

@@ -199,16 +199,12 @@ func (s *Server) importsOn(ctx context.Context, nodeID string) bool {
 	return found.Load()
 }
 
-// importsVia reports whether another server is forwarding an import to a node. It returns true for a server at feature
-// level 3, which cannot report imports, so that imports keep working during an upgrade.
+// importsVia reports whether another server is forwarding an import to a node.
 func (s *Server) importsVia(ctx context.Context, addr, nodeID string) bool {
 	other, err := s.servers.At("http://" + addr)
 	if err != nil {
 		return false
 	}
 	got, err := other.ImportStatus(ctx, nodeID)
-	if e := new(api.Error); errors.As(err, &e) {
-		return e.Code == api.CodeNoRoute
-	}
 	return err == nil && got.InProgress
 }

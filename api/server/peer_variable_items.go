@@ -6,7 +6,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/internal/task/varref"
 	"github.com/drover-io/drover/state"
@@ -17,7 +16,7 @@ import (
 // those without which a task has already started.
 func (s *Server) awaitedItems(snap *state.Snapshot, a *state.Alloc, task string, v *api.Variable) (awaited []string) {
 	g, j := snap.JobGroupOf(a).Group, snap.Job(a.Namespace, a.JobID)
-	if snap.Level() < feature.PrepareFirst || v.Namespace != a.Namespace || g == nil || j == nil {
+	if v.Namespace != a.Namespace || g == nil || j == nil {
 		return nil
 	}
 	owner := cmp.Or(snap.Job(j.Namespace, j.ParentID), j) // a run gets what its parent has had

@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/pinning"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/state"
@@ -119,7 +118,6 @@ func putRegistryLogin(c *call, login *api.RegistryCredentials) (*api.RegistryLog
 	if err := errs.First(checkRegistryHost(host), checkRegistryCredentials(login)); err != nil {
 		return nil, err
 	}
-	c.awaitLevel(feature.RegistryLogins)
 	if err := c.tryRegistryLogin(host, login); err != nil {
 		return nil, err
 	}
@@ -136,13 +134,7 @@ func putRegistryLogin(c *call, login *api.RegistryCredentials) (*api.RegistryLog
 		return nil, err
 	}
 
-	out := &api.RegistryLoginResponse{Namespace: row.Namespace, Host: host}
-	for n := range c.s.b.State.Snapshot().Nodes() {
-		if n.Level < feature.RegistryLogins && n.Status != state.NodeStatusDown {
-			out.Warnings = []string{"some nodes run an older agent, and pull without the login until they are upgraded"}
-		}
-	}
-	return out, nil
+	return &api.RegistryLoginResponse{Namespace: row.Namespace, Host: host}, nil
 }
 
 // tryRegistryLogin returns an error unless the registry accepts a login.

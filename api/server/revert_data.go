@@ -116,7 +116,7 @@ type revertPlanner func(snap *state.Snapshot, version *uint64) (*dataRevert, err
 func (c *call) revertData(req *api.DataRevertRequest, kind string,
 	plan revertPlanner) (*api.DataRevertResponse, error) {
 	snap := c.s.b.State.Snapshot()
-	if err := c.checkVolumeWrite(snap, c.opts.namespace); err != nil {
+	if err := c.checkVolumeWrite(c.opts.namespace); err != nil {
 		return nil, err
 	}
 	if first := c.repeatedRevert(snap); first != nil {

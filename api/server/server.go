@@ -277,12 +277,16 @@ func (s *Server) mux(routes []route, identify func(*http.Request) Caller) http.H
 	}
 	for _, m := range []*http.ServeMux{m, pools, csi} {
 		m.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-			// Released clients match the start of this message to detect an older agent, so it must not change.
 			writeError(w, withCause(cause.UnknownPath, api.NewError(api.CodeNoRoute,
 				"GET /v1/openapi.json describes all paths", "there is no path %s", r.URL.Path)))
 		})
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := api.AnswerLevel(w.Header(), r.Header); err != nil {
+			writeError(w, err)
+			return
+		}
+
 		if strings.HasPrefix(r.URL.Path, nodePoolPaths) {
 			pools.ServeHTTP(w, r)
 			return

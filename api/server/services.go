@@ -65,9 +65,7 @@ func serviceItem(snap *state.Snapshot, s *state.ServiceName) api.ServiceListItem
 		}
 		item.AllowFrom = append(item.AllowFrom, o.Group.AllowFrom()...)
 		if snap.IsIsolated(s.Namespace) && len(o.Group.AllowFrom()) == 0 {
-			n := snap.Node(o.NodeID)
-			oldAgent := n != nil && n.Level < 5
-			item.Unisolated = item.Unisolated || oldAgent || o.Group.UsesHostNetwork()
+			item.Unisolated = item.Unisolated || o.Group.UsesHostNetwork()
 			item.Isolated = !item.Unisolated
 		}
 		if o.Why != "" {

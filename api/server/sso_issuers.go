@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/sso"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -84,7 +83,6 @@ func (c *call) issuerSettings(s state.SSOSettings, old *state.SSOIssuer) state.S
 }
 
 func putIssuer(c *call, req *api.SSOIssuerRequest) (*api.SSOIssuerView, error) {
-	c.awaitLevel(feature.SingleSignOn)
 	snap := c.s.b.State.Snapshot()
 	old := cmp.Or(snap.SSOIssuer(c.id()), &state.SSOIssuer{})
 	cmd := state.PutSSOIssuer{Name: c.id(), Settings: c.issuerSettings(req.SSOSettings, old), Time: c.s.b.Now()}

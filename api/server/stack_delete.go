@@ -90,7 +90,7 @@ func (c *call) planStackDeletion(req *api.StackDeleteRequest) (s *stackContents,
 			err = api.NewError(api.CodeConflict, "list its items again",
 				"%s %s has become part of stack %s since its items were listed", item.Kind, item.Name, s.stack.Name)
 		case item.Kind == itemVolume:
-			err = c.checkVolumeWrite(s.snap, s.stack.Namespace)
+			err = c.checkVolumeWrite(s.stack.Namespace)
 		}
 		if err != nil {
 			return nil, nil, err

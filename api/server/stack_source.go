@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/api/server/internal/follow"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/gitfetch"
 	"github.com/drover-io/drover/internal/stacksource"
 	"github.com/drover-io/drover/internal/suggest"
@@ -124,7 +123,6 @@ func (c *call) storeSource(s follow.Source, index uint64) error {
 }
 
 func followStack(c *call, req *api.StackFollowRequest) (*api.StackFollowResponse, error) {
-	c.awaitLevel(feature.StackSources)
 	snap := c.s.b.State.Snapshot()
 	old, index, err := c.openSource(snap)
 	if err != nil {

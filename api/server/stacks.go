@@ -13,8 +13,6 @@ import (
 	"github.com/drover-io/drover/api/server/internal/podlife"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/convert/origin"
-	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -65,7 +63,6 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		return cmd, nil, api.NewError(api.CodeInvalid, "remove it", "Preview is valid only when jobs are checked")
 	}
 
-	c.awaitLevel(3)
 	snap := c.s.b.State.Snapshot()
 	cmd = state.ApplyJobs{
 		RequestID: c.requestID, Stops: req.Stops, Stack: req.Stack, Time: c.s.b.Now(),
@@ -78,17 +75,13 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 	for _, a := range req.Jobs {
 		job, warnings, err := c.parseJob(a.Job, "")
 		if err == nil {
-			err = errs.First(req.attachOrigin(snap, job),
-				checkKeepsNewSettings(snap, job, &registerEnvelope{Job: a.Job, Submission: a.Submission}))
+			err = req.attachOrigin(snap, job)
 		}
 		if err != nil {
 			return cmd, nil, err
 		}
 		if err := size.Add(job); err != nil {
 			return cmd, nil, applyError(err)
-		}
-		if err := checkKeepsRelease(snap, job, a.Submission); err != nil {
-			return cmd, nil, err
 		}
 		kept, err := req.complete(snap, job, a.Submission)
 		if err != nil {
@@ -166,11 +159,6 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	}
 	if err != nil {
 		return nil, applyError(err)
-	}
-	if c.s.b.State.Snapshot().Level() < feature.AuditNames { // from then on, the command's entry names them
-		for _, v := range req.Variables {
-			c.audit("variable "+v.Namespace+"/"+v.Path, nil)
-		}
 	}
 
 	var jobs []state.JobKey
@@ -311,7 +299,6 @@ const maxInvalidTime = 600 * time.Millisecond
 
 // checkApply reports the jobs that would be rejected, and what the cluster lacks for the others.
 func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
-	c.awaitLevel(3)
 	snap := c.s.b.State.Snapshot()
 	c.index = snap.Index()
 	out := &api.ApplyCheckResponse{Errors: make([]string, len(req.Jobs)), Prerequisites: []state.Prerequisite{}}

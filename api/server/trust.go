@@ -97,7 +97,7 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 	if err := validateInvitation(c.s.b.State.Snapshot(), req); err != nil {
 		return nil, err
 	}
-	if err := setTokenTTL(c.s.b.State.Snapshot(), req); err != nil {
+	if err := setTokenTTL(req); err != nil {
 		return nil, err
 	}
 	// A user gets the policies that the invitation names, and root on a server has all permissions.

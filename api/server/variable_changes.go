@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/state"
 )
@@ -19,7 +18,7 @@ const maxAppliedVariables = 1000
 // keys, unless the variable is that of a Kubernetes Secret or ConfigMap.
 func (s *Server) keyChanges(snap *state.Snapshot, next *state.Variable, items map[string]string) *state.KeyChanges {
 	forPods := strings.HasPrefix(next.Path, "secrets/") || strings.HasPrefix(next.Path, "configmaps/")
-	if !forPods || snap.Level() < feature.PodVariables {
+	if !forPods {
 		return nil
 	}
 

@@ -290,7 +290,7 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 			return current, nil
 		}
 		dropped = c.droppedItems(snap, old, items)
-		if sameItems && snap.Level() >= state.LockOnlyLevel {
+		if sameItems {
 			lockOnlyAt = old.ModifyIndex
 		}
 	}

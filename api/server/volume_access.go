@@ -5,17 +5,13 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
 )
 
 // checkVolumeWrite returns an error unless the caller may change volumes in all of the namespaces.
-func (c *call) checkVolumeWrite(snap *state.Snapshot, namespaces ...string) error {
-	if snap.Level() < feature.VolumeOwners { // volumes belong to the whole cluster
-		return c.checkNamespace("")
-	}
+func (c *call) checkVolumeWrite(namespaces ...string) error {
 	for _, namespace := range namespaces {
 		if !c.grant.Allows(api.CapVolumeWrite, namespace) {
 			return c.denyVolumeWrite(fmt.Sprintf("namespace %q", namespace))
@@ -59,7 +55,7 @@ func (c *call) writableVolume(snap *state.Snapshot) (*volumeEntry, error) {
 		return nil, api.NewError(api.CodeForbidden, "ask an operator to run `drover volume assign`",
 			"volume %s has no owner yet", c.id())
 	}
-	return e, c.checkVolumeWrite(snap, owner)
+	return e, c.checkVolumeWrite(owner)
 }
 
 // shareVolume requires write access to both namespaces, because sharing changes which volume the name refers to in the
@@ -68,7 +64,7 @@ func shareVolume(c *call, req *api.VolumeShareRequest) (*api.WriteResponse, erro
 	snap := c.s.b.State.Snapshot()
 	e, err := c.writableVolume(snap)
 	if err == nil {
-		err = c.checkVolumeWrite(snap, req.Namespaces...)
+		err = c.checkVolumeWrite(req.Namespaces...)
 	}
 	if err != nil {
 		return nil, err
@@ -84,7 +80,7 @@ func assignVolume(c *call, req *api.VolumeAssignRequest) (*api.WriteResponse, er
 	snap := c.s.b.State.Snapshot()
 	e, err := c.writableVolume(snap)
 	if err == nil && req.Namespace != "" {
-		err = c.checkVolumeWrite(snap, req.Namespace)
+		err = c.checkVolumeWrite(req.Namespace)
 	}
 	if err != nil {
 		return nil, err
@@ -163,9 +159,6 @@ func (c *call) withClaims(snap *state.Snapshot, job *state.Job) *state.Snapshot 
 
 // claimableVolumes returns the names of the volumes that claimVolumes would claim, and its notes.
 func (c *call) claimableVolumes(snap *state.Snapshot, job *state.Job) (names, notes []string) {
-	if snap.Level() < feature.VolumeOwners {
-		return nil, nil
-	}
 	for _, use := range job.VolumeUses() {
 		key := state.BareVolumeKey(use.Name)
 		exists := func() bool { return snap.VolumeExists(key) }

@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -85,12 +84,9 @@ func (c *call) volumeOn(snap *state.Snapshot, key string, v *state.Volume, nodeI
 
 // explain converts an error of a request to the node, so that it is not mistaken for a problem of the leader.
 func (on *volumeNode) explain(err error) error {
-	switch {
-	case errors.Is(err, api.ErrUnreachable):
+	if errors.Is(err, api.ErrUnreachable) {
 		return api.NewError(api.CodeUnavailable, "see `drover node status`", "node %s did not respond: %s",
 			on.node.Name, err)
-	case errors.Is(err, &api.Error{Code: api.CodeNoRoute}):
-		return api.NewError(api.CodeConflict, "upgrade it", "the agent of node %s is too old for this", on.node.Name)
 	}
 	return err
 }
@@ -258,7 +254,7 @@ func (c *call) checkReplaceable(snap *state.Snapshot, v *state.Volume, alternati
 }
 
 // replaceContents calls replace for a volume's primary node if checkReplaceable allows it. The node checks that again.
-func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.VolumeSnapshot,
+func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume,
 	replace func(*volumeNode) (*api.VolumeReplaced, error)) (*api.VolumeReplaced, error) {
 	on, err := c.checkReplaceable(snap, v, "")
 	if err != nil {
@@ -266,7 +262,7 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.V
 	}
 
 	var res *api.VolumeReplaced
-	err = c.recordReplacement(snap, v, from, func(keepAs string) (err error) {
+	err = c.recordImport(v, func(keepAs string) (err error) {
 		on.req.KeepAs = keepAs
 		res, err = replace(on)
 		return err
@@ -276,10 +272,7 @@ func (c *call) replaceContents(snap *state.Snapshot, v *state.Volume, from api.V
 		err = api.NewError(api.CodeConflict, "check its contents, and try again",
 			"volume %s was moved, failed over or deleted while its contents were being replaced", c.id())
 	}
-	if err == nil && from.Name != "" {
-		res.Warning = restoreWarning(c.s.b.State.Snapshot(), v, from.Name)
-	}
-	c.auditVolume(v.Key(), from.Name, err)
+	c.auditVolume(v.Key(), "", err)
 	return res, err
 }
 
@@ -294,45 +287,9 @@ func restoreVolume(c *call, req *api.VolumeSnapshotRequest) (*api.VolumeReplaced
 		return nil, err
 	}
 
-	if n := snap.Node(v.NodeID); n != nil && min(snap.Level(), n.Level) >= feature.UpdateSnapshots {
-		res, err := c.restoreByLeader(snap, v, s, req.StopJobs)
-		c.auditVolume(v.Key(), s.Name, err)
-		return res, err
-	}
-
-	// Below level 7, the request itself has the node restore the volume, which must be unused.
-	return c.replaceContents(snap, v, *s, func(primary *volumeNode) (*api.VolumeReplaced, error) {
-		if !slices.Contains(s.NodeIDs, v.NodeID) {
-			return c.restoreFromNode(snap, v, s, primary)
-		}
-		previous, err := primary.do(c.ctx, api.VolumeRestoreSnapshot, s.Name)
-		if err != nil || len(previous) == 0 {
-			return &api.VolumeReplaced{}, err
-		}
-		return &api.VolumeReplaced{Previous: previous[0].Name}, nil
-	})
-}
-
-// restoreFromNode restores a snapshot that the primary lacks, by importing an export of it.
-func (c *call) restoreFromNode(snap *state.Snapshot, v *state.Volume, s *api.VolumeSnapshot,
-	primary *volumeNode) (*api.VolumeReplaced, error) {
-	from, err := c.volumeOn(snap, v.Key(), v, s.NodeIDs[0])
-	if err != nil {
-		return nil, err
-	}
-	from.req.Snapshot = s.Name
-	archive, err := from.client.NodeExportVolume(c.ctx, &from.req)
-	if err != nil {
-		return nil, from.explain(err)
-	}
-	defer archive.Close() // read-only
-	body := &relayedBody{r: archive}
-	res, err := primary.client.NodeImportVolume(c.ctx, &primary.req, body)
-	if readErr := body.stop(archive); err != nil && readErr != nil {
-		return nil, api.NewError(api.CodeUnavailable, "try again; the volume has not changed",
-			"cannot read the snapshot from node %s: %s", from.node.Name, readErr)
-	}
-	return res, primary.explain(err)
+	res, err := c.restoreByLeader(snap, v, s, req.StopJobs)
+	c.auditVolume(v.Key(), s.Name, err)
+	return res, err
 }
 
 // exportSource returns the node that has what a request exports.
@@ -422,11 +379,10 @@ func importVolume(c *call) (*api.VolumeReplaced, error) {
 	if err != nil {
 		return nil, err
 	}
-	var none api.VolumeSnapshot
-	res, err := c.replaceContents(snap, e.row, none, func(on *volumeNode) (*api.VolumeReplaced, error) {
+	res, err := c.replaceContents(snap, e.row, func(on *volumeNode) (*api.VolumeReplaced, error) {
 		body := &relayedBody{r: c.in}
 		res, err := on.client.NodeImportVolume(c.ctx, &on.req, body)
-		if readErr := body.stop(nil); err != nil && readErr != nil {
+		if readErr := body.stop(); err != nil && readErr != nil {
 			return nil, c.bodyError(readErr)
 		} else if err != nil {
 			c.drain()

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/host/netshare"
 	"github.com/drover-io/drover/state"
 )
@@ -36,7 +35,7 @@ func createNetworkVolume(c *call, snap *state.Snapshot, req *api.VolumeCreateReq
 	if req.NodeID != "" || req.NodePool != "" || len(req.Constraints) > 0 || req.Policy != nil {
 		err = errors.New("a network share is not on a node, so it has no node, constraints, replicas or snapshots")
 	}
-	if err == nil && snap.Level() >= feature.VolumeOwners {
+	if err == nil {
 		_, err = c.s.shareLogin(snap, v.Network)
 	}
 	if err != nil {

@@ -36,7 +36,7 @@ func (c *call) orphans(snap *state.Snapshot) []api.OrphanedImage {
 // belonged to someone else when the image was written.
 func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, error) {
 	snap := c.s.b.State.Snapshot()
-	if err := c.checkVolumeWrite(snap, c.opts.namespace); err != nil {
+	if err := c.checkVolumeWrite(c.opts.namespace); err != nil {
 		return nil, err
 	}
 	if index, done := snap.Answered(c.requestID); done {
@@ -110,7 +110,7 @@ func allowEmptyVolume(c *call) (*api.WriteResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	key := snap.VolumeKey(c.opts.namespace, c.id(), true)
 	namespaces := append([]string{c.opts.namespace}, snap.VolumeOwner(key).Namespaces()...)
-	if err := c.checkVolumeWrite(snap, namespaces...); err != nil {
+	if err := c.checkVolumeWrite(namespaces...); err != nil {
 		return nil, err
 	}
 	return c.commit(state.ResumeVolume{RequestID: c.requestID, Key: key, Time: c.s.b.Now()})

@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -71,7 +70,7 @@ func restoreWarning(snap *state.Snapshot, v *state.Volume, snapshot string) stri
 	var lines []string
 	unit := unitToRestore(snap, v, snapshot)
 	for _, key := range writtenWith(snap, v) {
-		matches := slices.Contains(unit, key) && snap.Level() >= feature.BackupContents
+		matches := slices.Contains(unit, key)
 		switch o := snap.VolumeOwner(key); {
 		case o.Namespaces()[0] != v.Namespace:
 		case !o.Pending.IsZero():
@@ -184,19 +183,14 @@ func (c *call) lockUnit(v *state.Volume, from api.VolumeSnapshot) (plan replacem
 	return plan, unlock, plan.check(snap, v)
 }
 
-// recordReplacement calls replace with VolumeDataRequest.KeepAs. It keeps jobs off a pool volume's unit until all of it
-// is restored, and failovers off the replicas that have the former contents. from is zero for an import.
-func (c *call) recordReplacement(snap *state.Snapshot, v *state.Volume, from api.VolumeSnapshot,
-	replace func(keepAs string) error) error {
-	keepAs := undoname.Prefix
-	if from.Name == "" {
-		keepAs = beforeImport
-	}
-	if v.Pool == nil || snap.Level() < feature.BackupContents {
-		return replace(keepAs)
+// recordImport calls replace with VolumeDataRequest.KeepAs. It keeps jobs off a pool volume's unit until all of it is
+// replaced, and failovers off the replicas that have the former contents.
+func (c *call) recordImport(v *state.Volume, replace func(keepAs string) error) error {
+	if v.Pool == nil {
+		return replace(beforeImport)
 	}
 
-	plan, unlock, err := c.lockUnit(v, from)
+	plan, unlock, err := c.lockUnit(v, api.VolumeSnapshot{})
 	defer unlock()
 	if err != nil {
 		return err
@@ -205,7 +199,7 @@ func (c *call) recordReplacement(snap *state.Snapshot, v *state.Volume, from api
 		return err
 	}
 
-	err = replace(cmp.Or(plan.keepAs, keepAs))
+	err = replace(cmp.Or(plan.keepAs, beforeImport))
 	switch {
 	case leavesUnchanged(err):
 		return errs.First(err, c.noteReplacement(plan.before, ""))

@@ -21,7 +21,7 @@ const restorePatience = 30 * time.Second
 // checkRestore returns the jobs that a restore would stop, or why the caller or the nodes cannot carry it out.
 func (c *call) checkRestore(snap *state.Snapshot, r *state.SnapshotRestore) (stops []state.JobKey, err error) {
 	for _, v := range r.Volumes {
-		if err := c.checkVolumeWrite(snap, snap.VolumeOwner(v.Volume).Namespaces()...); err != nil {
+		if err := c.checkVolumeWrite(snap.VolumeOwner(v.Volume).Namespaces()...); err != nil {
 			return nil, err
 		}
 	}

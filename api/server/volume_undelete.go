@@ -65,7 +65,7 @@ func (c *call) undelete(snap *state.Snapshot, copies []api.DeletedCopy,
 	// Only the node that gets the volume is trusted with its settings.
 	d := copies[slices.IndexFunc(copies, func(d api.DeletedCopy) bool { return d.NodeID == chosen.NodeID })].Volume
 	owners := snap.FormerOwners(d)
-	if err := c.checkVolumeWrite(snap, owners...); err != nil {
+	if err := c.checkVolumeWrite(owners...); err != nil {
 		return nil, err
 	}
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -118,20 +117,15 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 	fitToJobs(snap, namespace, req)
 
 	v := &state.Volume{
-		Name: req.Name, AccessModes: req.AccessModes, Mode: req.Mode, UID: req.UID, GID: req.GID,
+		Namespace: namespace, Name: req.Name, AccessModes: req.AccessModes, Mode: req.Mode, UID: req.UID, GID: req.GID,
 		CapacityMinMB: req.CapacityMinMB, CapacityMaxMB: req.CapacityMaxMB, Unfilled: req.Unfilled,
 	}
 	if requested := c.query.Get("namespace"); requested != "" && requested != namespace {
 		return nil, api.NewError(api.CodeInvalid, "",
 			"namespace %q in the query does not match the volume's namespace %q", requested, namespace)
 	}
-	if err := c.checkVolumeWrite(snap, namespace); err != nil {
+	if err := c.checkVolumeWrite(namespace); err != nil {
 		return nil, err
-	}
-	if snap.Level() >= feature.VolumeOwners {
-		v.Namespace = namespace
-	} else { // this feature level cannot store the capacity, and has no quota to count it against
-		v.CapacityMinMB, v.CapacityMaxMB = 0, 0
 	}
 	if err := c.fitToNamespace(snap, req, v); err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -71,7 +70,7 @@ func (c chooser) newest() (Choice, error) {
 
 		other := ofAnotherTime(unit)
 		if other == "" {
-			return c.choose(b, unit, skipped)
+			return c.choose(b, unit, skipped), nil
 		}
 		skipped = cmp.Or(skipped, fmt.Sprintf("the partial backup %s has volumes %s and %s of one allocation from "+
 			"different times", b.ID, name, other))
@@ -174,13 +173,7 @@ func ofAnotherTime(unit []state.BackupVolume) string {
 	return ""
 }
 
-func (c chooser) choose(b *state.Backup, unit []state.BackupVolume, skipped string) (choice Choice, _ error) {
-	if len(unit) > 1 && c.snap.Level() < feature.BackupContents {
-		return choice, api.NewError(api.CodeConflict, "finish the upgrade, or restore each of the allocation's "+
-			"volumes with --alone --at "+b.ID, "an allocation writes to volumes %s and %s, and restoring them "+
-			"together requires feature level %d", c.name, unit[1].Name, feature.BackupContents)
-	}
-
+func (c chooser) choose(b *state.Backup, unit []state.BackupVolume, skipped string) (choice Choice) {
 	for _, v := range unit {
 		choice.Restores = append(choice.Restores, state.StartRestore{Namespace: c.namespace,
 			Name: cmp.Or(c.req.As, v.Name), Copy: c.req.As != "", Backup: b.ID, From: v})
@@ -196,7 +189,7 @@ func (c chooser) choose(b *state.Backup, unit []state.BackupVolume, skipped stri
 		choice.Warnings = append(choice.Warnings, skipped+", so an earlier one is used")
 	}
 	choice.Warnings = slices.Concat(choice.Warnings, c.warnOfExcluded(unit[0]), c.warnOfPredecessor(b, unit[0]))
-	return choice, nil
+	return choice
 }
 
 func (c chooser) warnOfExcluded(own state.BackupVolume) (warnings []string) {

@@ -77,7 +77,7 @@ func commonParameters() map[string]queryParameter {
 		"snapshot":      {text, "name of a volume's snapshot"},
 		"volume":        {text, "a VolumeDataRequest as JSON"},
 		"variable":      {text, "also report whether the caller may write the variable with this path"},
-		"reason":        {text, "why the deployment failed; stored from feature level 5 on"},
+		"reason":        {text, "why the deployment failed"},
 		"fail_fast":     {flag, "require even a new job to be healthy, as update.fail_fast does"},
 		"goal":          {text, "deployed (the default), verified, running, complete, healthy, dead or stopped"},
 		"tag":           {text, "name of a tag"},

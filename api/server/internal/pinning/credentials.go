@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/state"
 )
@@ -23,7 +22,7 @@ func (r *Resolver) login(req *api.JobPinRequest, namespace, host string) (taskco
 		}
 	}
 
-	if pending.Password == "" || r.Snapshot.Level() < feature.RegistryLogins {
+	if pending.Password == "" {
 		return r.Login(namespace, host)
 	}
 	return pending, nil
@@ -67,8 +66,8 @@ func UsesRegistry(j *state.Job, group, host string) bool {
 const maxNodes = 3
 
 // Nodes returns the nodes that may query a registry for a job, and so receive its credentials: those that could run
-// it. The ones that already do come first. older is set if such a node's agent does not support that.
-func Nodes(snap *state.Snapshot, j *state.Job, suits func(*state.Node) bool) (nodes []*state.Node, older bool) {
+// it. The ones that already do come first.
+func Nodes(snap *state.Snapshot, j *state.Job, suits func(*state.Node) bool) (nodes []*state.Node) {
 	running := map[string]int{}
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
 		if a.IsToRun() {
@@ -77,15 +76,11 @@ func Nodes(snap *state.Snapshot, j *state.Job, suits func(*state.Node) bool) (no
 	}
 
 	for n := range snap.Nodes() {
-		switch {
-		case !n.TakesWork() || !suits(n):
-		case n.Level < feature.RegistryLogins:
-			older = true
-		default:
+		if n.TakesWork() && suits(n) {
 			nodes = append(nodes, n)
 		}
 	}
 
 	slices.SortStableFunc(nodes, func(a, b *state.Node) int { return cmp.Compare(running[b.ID], running[a.ID]) })
-	return nodes[:min(len(nodes), maxNodes)], older
+	return nodes[:min(len(nodes), maxNodes)]
 }

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/platform"
 	"github.com/drover-io/drover/state"
@@ -73,7 +72,7 @@ func (c *PlatformCache) put(key cacheKey, answer api.ImageAnswer, now time.Time)
 // Describe sets the ImagePlatforms of jobs to what the registries say about the pinned images that are new to them. An
 // image that cannot be read gets no entry.
 func (r *Resolver) Describe(ctx context.Context, cache *PlatformCache, now time.Time, jobs ...*state.Job) {
-	if r.Snapshot.Level() < feature.ImagePlatforms || r.paused() {
+	if r.paused() {
 		return
 	}
 

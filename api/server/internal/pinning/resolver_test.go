@@ -3,7 +3,6 @@ package pinning
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
@@ -271,12 +270,10 @@ func TestUsesRegistry(t *testing.T) {
 }
 
 func TestNodes(t *testing.T) {
-	statetest.Check(t, statetest.Stateless, func(c *statetest.Cluster) string {
-		nodes, older := Nodes(c.Snapshot(), c.Job, func(n *state.Node) bool { return n.ID == "b" })
-		return fmt.Sprint(len(nodes), older)
-	}, statetest.Cases[string]{
-		"1 false": {"ready": statetest.Ready("b")},
-		"0 false": {"down": statetest.Down("b")},
-		"0 true":  {"older": func(c *statetest.Cluster) { c.Node("b").Level = 5 }},
+	statetest.Check(t, statetest.Stateless, func(c *statetest.Cluster) int {
+		return len(Nodes(c.Snapshot(), c.Job, func(n *state.Node) bool { return n.ID == "b" }))
+	}, statetest.Cases[int]{
+		1: {"ready": statetest.Ready("b")},
+		0: {"down": statetest.Down("b")},
 	})
 }

@@ -1,3 +1,3 @@
 // Package podlife checks that submitted jobs keep the rules for Kubernetes pods where a template's hash cannot decide.
-// Versions from before level 6 and jobs from older clients have no hash.
+// Versions that were stored before level 6 have no hash.
 package podlife

@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/convert/origin"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -48,8 +47,7 @@ func CheckRepeat(snap *state.Snapshot, j *state.Job, source *state.Submission, i
 	switch {
 	case before.Pod == nil && after.Pod == nil && isManifest:
 		why = "the cluster cannot tell whether its template has changed, or only a ConfigMap or the build of its image"
-		remedy = "--skip the Job without --prune, or first apply the previous manifests with a current drover at " +
-			"feature level 6"
+		remedy = "--skip the Job without --prune, or first apply the previous manifests"
 	case before.Pod == nil && after.Pod == nil, after.Pod != nil && after.Pod.Checksum != j.PodChecksum(after):
 		return nil // the rules for job files apply
 	case before.Pod == nil:
@@ -112,7 +110,7 @@ func AdoptionWarnings(snap *state.Snapshot, jobs []*state.Job) (warnings []strin
 }
 
 // SplitRevert returns the jobs that a revert to a stack version restores, and what its user must know. Without
-// maySkip it refuses to leave out a job, because an older client would report a complete revert.
+// maySkip it refuses to leave out a job, because the client would take the revert for a complete one.
 func SplitRevert(
 	snap *state.Snapshot, namespace string, all []state.StackJob, maySkip bool,
 ) (jobs []state.StackJob, notes []string, err error) {
@@ -140,9 +138,6 @@ func SplitRevert(
 
 		spec := *v
 		notes = append(notes, Keep(snap, &spec)...)
-		if snap.Level() < feature.PodBlock && snap.StartsKubernetesJob(&spec) {
-			notes = append(notes, fmt.Sprintf("job %q runs again, because the cluster is below feature level 6", v.ID))
-		}
 	}
 	return jobs, notes, nil
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -13,7 +12,7 @@ import (
 // Spec returns the specification with which a stopped job starts, and a warning that says so. It returns nil if that is
 // the current version. Version is that of the stored version with the same groups, or else the next one.
 func Spec(snap *state.Snapshot, j *state.Job) (spec *state.Job, warning string) {
-	if snap.Level() < feature.ServedVersions || !j.Stop || j.Purge || !isUnproven(j.Rollout) {
+	if !j.Stop || j.Purge || !isUnproven(j.Rollout) {
 		return nil, ""
 	}
 

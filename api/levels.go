@@ -1,0 +1,125 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state"
+)
+
+// A program works with those of its own feature level and of the previous one. The newer of two programs decides.
+const (
+	oldestLevel   = state.MaxLevel - 1
+	oldestRelease = "0.7.0" // the first with oldestLevel
+)
+
+// UpgradeHint is the Next of an Error that has a RequiredLevel.
+const UpgradeHint = "upgrade the cluster with `drover upgrade`, and finish with `drover upgrade finalize`"
+
+// levelProbeTimeout limits the delay that asking for a cluster's level adds to a request.
+const levelProbeTimeout = 2 * time.Second
+
+// AnswerLevel sets HeaderLevel in the response to a request that has it, and returns an error if the sender is too
+// old. Plain HTTP clients and Nomad's clients send no level, and are always served.
+func AnswerLevel(response, request http.Header) *Error {
+	level, err := strconv.Atoi(request.Get(HeaderLevel))
+	if err != nil {
+		return nil
+	}
+
+	response.Set(HeaderLevel, strconv.Itoa(state.MaxLevel))
+	if level >= oldestLevel {
+		return nil
+	}
+	return NewError(CodeInvalid, "install drover "+oldestRelease+" or newer on this machine",
+		"this client is too old for the cluster: it supports feature level %d, and the cluster needs %d or higher",
+		level, oldestLevel)
+}
+
+// do is like send, but says so if the cluster is too old for this client or for the request.
+func (c *Client) do(ctx context.Context, x apiCall) (*http.Response, error) {
+	res, err := c.send(ctx, x)
+	rt := c.routes[x.route]
+	switch {
+	case rt.Peer != "" || c.cfg.NodeID != "": // an agent's level is checked when it joins
+		return res, err
+	case err != nil:
+		return nil, c.explainRefusal(ctx, err)
+	case rt.Write || !mayBeTooOld(res.Header) || c.levelChecked.Load(): // a write that has happened is no failure
+		return res, nil
+	}
+
+	if info := c.probeLevel(ctx); isTooOld(info) {
+		_ = res.Body.Close() // the response is not used
+		return nil, errClusterTooOld(info)
+	}
+	c.levelChecked.Store(true)
+	return res, nil
+}
+
+// mayBeTooOld reports whether a response is from an agent that states no supported level.
+func mayBeTooOld(h http.Header) bool {
+	level, _ := strconv.Atoi(h.Get(HeaderLevel)) // 0 if the header is absent
+	return h.Get(HeaderAgent) != "" && level < oldestLevel
+}
+
+// explainRefusal replaces the error of a request that an agent may not have understood, if the cluster's level is why.
+func (c *Client) explainRefusal(ctx context.Context, err error) error {
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		return err
+	}
+	isUnknown := e.Code == CodeNoRoute || e.Code == CodeMethod || e.Cause == cause.UnknownField
+	if !isUnknown && e.Code != CodeInvalid && e.RequiredLevel == 0 {
+		return err
+	}
+
+	switch info := c.probeLevel(ctx); {
+	case isTooOld(info):
+		return errClusterTooOld(info)
+	case isUnknown && info != nil && info.Level < state.MaxLevel:
+		return &Error{Code: e.Code, Next: UpgradeHint, RequiredLevel: state.MaxLevel, Message: fmt.Sprintf(
+			"this needs feature level %d, but the cluster is at level %d", state.MaxLevel, info.Level)}
+	}
+	return err
+}
+
+// probeLevel returns the cluster's levels, or nil if it does not tell.
+func (c *Client) probeLevel(ctx context.Context) *AccessInfo {
+	ctx, cancel := context.WithTimeout(ctx, levelProbeTimeout)
+	defer cancel()
+
+	res, err := c.send(ctx, apiCall{route: "status.access"})
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = res.Body.Close() }() // the body has been read
+
+	var info AccessInfo
+	if res.Header.Get(HeaderAgent) == "" || decodeResponse(res, &info) != nil {
+		return nil
+	}
+	return &info
+}
+
+func isTooOld(info *AccessInfo) bool {
+	if info == nil {
+		return false
+	}
+	isNew := info.Level == 1 && info.PendingLevel >= oldestLevel // its first leader is about to raise the level
+	return info.Level < oldestLevel && !isNew
+}
+
+func errClusterTooOld(info *AccessInfo) *Error {
+	next := "use drover " + oldestRelease + " to upgrade the cluster to that version, and to finalize the upgrade"
+	if info.PendingLevel >= oldestLevel {
+		next = "use drover " + oldestRelease + " to finish the cluster's upgrade with `drover upgrade finalize`"
+	}
+	return NewError(CodeConflict, next,
+		"the cluster is too old for this client, which needs feature level %d or higher", oldestLevel)
+}
