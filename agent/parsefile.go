@@ -65,7 +65,7 @@ func (a *Agent) generateJob(ctx context.Context, req *deploy.JobGenerateRequest)
 // convertCompose converts a Compose file or manifests submitted through the API.
 func (a *Agent) convertCompose(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
 	if req.Manifests != "" {
-		return convertManifests(ctx, req, a.clusterLevel())
+		return convertManifests(ctx, req)
 	}
 
 	c, err := apart.Convert(ctx,
@@ -88,9 +88,9 @@ func (a *Agent) convertCompose(ctx context.Context, req *api.JobConvertRequest) 
 }
 
 // convertManifests converts Kubernetes manifests submitted through the API.
-func convertManifests(ctx context.Context, req *api.JobConvertRequest, level int) (*api.JobConvertResponse, error) {
+func convertManifests(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
 	c, err := apart.ConvertManifests(ctx, apart.ManifestRequest{Source: req.Manifests, Namespace: req.Namespace,
-		Skip: strings.Fields(req.Skip), Level: level, DefaultCaps: containerd.DefaultCaps()})
+		Skip: strings.Fields(req.Skip), DefaultCaps: containerd.DefaultCaps()})
 	if errors.Is(err, apart.ErrTooMuch) {
 		return nil, api.NewError(api.CodeInvalid, "run the manifests with `drover apply`",
 			"the agent cannot convert the input: %v", err)

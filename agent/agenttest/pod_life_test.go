@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/convert/kubernetes"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -25,14 +24,14 @@ const seedJob = `{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {A
 {apiVersion: batch/v1, kind: Job, metadata: {name: shop}, spec: {%s template: {spec: {
   restartPolicy: Never, containers: [{name: seed, image: seed, envFrom: [{configMapRef: {name: c}}]}]}}}}`
 
-// applyWorkload is like apply for a Kubernetes workload, which is converted for a feature level.
-func (p *composeProject) applyWorkload(level int, manifest string, args ...any) {
+// applyWorkload is like apply for a Kubernetes workload. Without podBlock, it is stored as before level 6.
+func (p *composeProject) applyWorkload(podBlock bool, manifest string, args ...any) {
 	p.t.Helper()
-	p.succeed(nil, p.Run(p.via, p.convertWorkload(level, manifest, args...)))
+	p.succeed(nil, p.Run(p.via, p.convertWorkload(podBlock, manifest, args...)))
 	time.Sleep(20 * time.Second)
 }
 
-func (p *composeProject) convertWorkload(level int, manifest string, args ...any) (job *state.Job) {
+func (p *composeProject) convertWorkload(podBlock bool, manifest string, args ...any) (job *state.Job) {
 	p.t.Helper()
 	parse := func(j kubernetes.Job) (_ *state.Job, err error) {
 		if job, err = jobspecs.SubmissionParser(nil)(&state.Submission{Source: string(j.HCL)}); err != nil {
@@ -48,7 +47,10 @@ func (p *composeProject) convertWorkload(level int, manifest string, args ...any
 	}
 
 	source := kubernetes.Source{Name: "shop.yaml", Text: fmt.Appendf(nil, manifest, args...)}
-	p.succeed(kubernetes.Convert(kubernetes.Input{Files: []kubernetes.Source{source}, Level: level, Parse: parse}))
+	p.succeed(kubernetes.Convert(kubernetes.Input{Files: []kubernetes.Source{source}, Parse: parse}))
+	if !podBlock {
+		job.TaskGroups[0].Pod = nil
+	}
 	if len(p.Nodes) > 1 {
 		job.Constraints = []state.Constraint{{LTarget: "${node.unique.id}", Operand: "!=", RTarget: p.via.ID()}}
 	}
@@ -71,11 +73,11 @@ func TestPodRolloutContinuesPastItsDeadline(t *testing.T) {
 	tier.Slow(t, "simulates long waits")
 	const spec = "replicas: 2, progressDeadlineSeconds: 100, strategy: {rollingUpdate: {maxSurge: 0}},"
 	withProject(t, 0, func(p *composeProject) {
-		p.applyWorkload(0, migratingWorkload, "Deployment", spec, 1)
+		p.applyWorkload(true, migratingWorkload, "Deployment", spec, 1)
 		p.exit("init1", 0)
 		p.exit("init1", 0)
 
-		p.applyWorkload(0, migratingWorkload, "Deployment", spec, 2)
+		p.applyWorkload(true, migratingWorkload, "Deployment", spec, 2)
 		time.Sleep(2 * time.Minute)
 		p.want("init2 web1", state.RolloutFailed, false)
 
@@ -91,15 +93,15 @@ func TestPodRolloutWithoutADeadline(t *testing.T) {
 	tier.Slow(t, "simulates long waits")
 	for _, kind := range []string{"StatefulSet", "DaemonSet"} {
 		runWithProject(t, kind, func(p *composeProject) {
-			p.applyWorkload(feature.Pods, migratingWorkload, kind, "", 1)
+			p.applyWorkload(false, migratingWorkload, kind, "", 1)
 			p.exit("init1", 0)
-			p.applyWorkload(0, migratingWorkload, kind, "", 1)
+			p.applyWorkload(true, migratingWorkload, kind, "", 1)
 
-			p.applyWorkload(0, migratingWorkload, kind, "", 2)
+			p.applyWorkload(true, migratingWorkload, kind, "", 2)
 			time.Sleep(12 * time.Minute)
 			p.want("init2", state.RolloutRunning, false)
 
-			p.applyWorkload(0, migratingWorkload, kind, "", 3)
+			p.applyWorkload(true, migratingWorkload, kind, "", 3)
 			time.Sleep(6 * time.Minute)
 			p.exit("init3", 0)
 			p.want("web3", state.RolloutSuccessful, true)
@@ -111,24 +113,24 @@ func TestPodRolloutWithoutADeadline(t *testing.T) {
 func TestPodOfAJobRunsOnce(t *testing.T) {
 	for code := range 2 {
 		runWithProject(t, fmt.Sprint("exit code ", code), func(p *composeProject) {
-			p.applyWorkload(feature.Pods, seedJob, "a", "backoffLimit: 0,")
+			p.applyWorkload(false, seedJob, "a", "backoffLimit: 0,")
 			p.exit("seed", code)
-			p.applyWorkload(0, seedJob, "a", "backoffLimit: 0,")
+			p.applyWorkload(true, seedJob, "a", "backoffLimit: 0,")
 
 			for _, spec := range []string{"backoffLimit: 3,", "suspend: true,", ""} {
-				p.applyWorkload(0, seedJob, "b", spec)
+				p.applyWorkload(true, seedJob, "b", spec)
 				p.succeed(p.via.API.CollectGarbage(p.t.Context()))
 				p.wantAllocs(1, "")
 			}
 
 			p.succeed(p.via.API.RunJobAgain(p.t.Context(), "shop", api.WriteOptions{}))
 			time.Sleep(5 * time.Second)
-			p.applyWorkload(0, seedJob, "c", "ttlSecondsAfterFinished: 0,")
+			p.applyWorkload(true, seedJob, "c", "ttlSecondsAfterFinished: 0,")
 			p.exit("seed", 0)
 			p.wantAllocs(2, "")
 
 			p.succeed(p.via.API.CollectGarbage(p.t.Context()))
-			p.applyWorkload(0, seedJob, "c", "ttlSecondsAfterFinished: 0,")
+			p.applyWorkload(true, seedJob, "c", "ttlSecondsAfterFinished: 0,")
 			p.wantAllocs(1, "seed")
 		})
 	}
@@ -147,17 +149,17 @@ func (p *composeProject) applyStack(job *state.Job) (*api.ApplyResponse, error) 
 
 func TestPodOfAnUnknownTemplateIsNotRepeated(t *testing.T) {
 	withProject(t, 0, func(p *composeProject) {
-		p.succeed(p.applyStack(p.convertWorkload(feature.Pods, seedJob, "a", "")))
+		p.succeed(p.applyStack(p.convertWorkload(false, seedJob, "a", "")))
 		p.exit("seed", 0)
-		if _, err := p.applyStack(p.convertWorkload(0, seedJob, "b", "")); !errors.Is(err, api.ErrConflict) {
+		if _, err := p.applyStack(p.convertWorkload(true, seedJob, "b", "")); !errors.Is(err, api.ErrConflict) {
 			p.t.Fatalf("got %v, want a conflict", err)
 		}
 
-		resp, err := p.applyStack(p.convertWorkload(0, seedJob, "a", ""))
+		resp, err := p.applyStack(p.convertWorkload(true, seedJob, "a", ""))
 		if err != nil || !strings.Contains(fmt.Sprint(resp.Jobs[0].Warnings), "not recorded") {
 			p.t.Fatalf("got %+v, %v, want a warning", resp, err)
 		}
-		p.succeed(p.applyStack(p.convertWorkload(0, seedJob, "b", "")))
+		p.succeed(p.applyStack(p.convertWorkload(true, seedJob, "b", "")))
 		p.wantAllocs(1, "")
 	})
 }
@@ -166,7 +168,7 @@ func TestPodOfAJobIsNotRunByAStackRevert(t *testing.T) {
 	withProject(t, 0, func(p *composeProject) {
 		for _, image := range []string{"old", "new"} {
 			manifest := strings.Replace(seedJob, "image: seed", "image: "+image, 1)
-			p.succeed(p.applyStack(p.convertWorkload(0, manifest, "a", "")))
+			p.succeed(p.applyStack(p.convertWorkload(true, manifest, "a", "")))
 			p.exit(image, 0)
 		}
 
@@ -193,7 +195,7 @@ func TestPodOfAJobIsNotRepeatedWithoutANewPolicy(t *testing.T) {
 			p.succeed(p.via.API.ApplyJobs(p.t.Context(), req, api.WriteOptions{}))
 			time.Sleep(5 * time.Second)
 		}
-		seed := p.convertWorkload(0, seedJob, "a", "")
+		seed := p.convertWorkload(true, seedJob, "a", "")
 		policy := state.OriginObject{
 			Name: "default/NetworkPolicy/p", Digest: "1", Selector: []state.OriginTerm{{Key: "app"}},
 		}
@@ -225,11 +227,11 @@ func TestPodBesideAStuckSuccessorIsHealed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withProject(t, 3, func(p *composeProject) {
-				p.applyWorkload(0, migratingWorkload, "Deployment", "", 1)
+				p.applyWorkload(true, migratingWorkload, "Deployment", "", 1)
 				p.exit("init1", 0)
 				n, _ := p.find("web1")
 
-				job := p.convertWorkload(0, migratingWorkload, "Deployment", "", 2)
+				job := p.convertWorkload(true, migratingWorkload, "Deployment", "", 2)
 				job.Constraints[0].RTarget = n.ID()
 				p.succeed(nil, p.Run(p.via, job))
 				time.Sleep(20 * time.Second)
@@ -248,9 +250,9 @@ func TestPodBesideAStuckSuccessorIsHealed(t *testing.T) {
 func TestPodLostWithItsStuckSuccessorIsHealed(t *testing.T) {
 	tier.Slow(t, "simulates long waits")
 	withProject(t, 1, func(p *composeProject) {
-		p.applyWorkload(0, migratingWorkload, "Deployment", "", 1)
+		p.applyWorkload(true, migratingWorkload, "Deployment", "", 1)
 		p.exit("init1", 0)
-		p.applyWorkload(0, migratingWorkload, "Deployment", "", 2)
+		p.applyWorkload(true, migratingWorkload, "Deployment", "", 2)
 
 		n, _ := p.find("web1")
 		p.Add(false).Start()
@@ -266,7 +268,7 @@ func TestPodLostWithItsStuckSuccessorIsHealed(t *testing.T) {
 func TestPodOfAJobKeepsItsResultWithoutItsNode(t *testing.T) {
 	tier.Slow(t, "simulates long waits")
 	withProject(t, 2, func(p *composeProject) {
-		p.applyWorkload(0, seedJob, "a", "")
+		p.applyWorkload(true, seedJob, "a", "")
 		n, _ := p.find("seed")
 		id := n.ID()
 		p.exit("seed", 0)
@@ -275,7 +277,7 @@ func TestPodOfAJobKeepsItsResultWithoutItsNode(t *testing.T) {
 		time.Sleep(time.Minute)
 		p.remove(p.via, id)
 		p.succeed(p.via.API.CollectGarbage(p.t.Context()))
-		p.applyWorkload(0, seedJob, "a", "")
+		p.applyWorkload(true, seedJob, "a", "")
 		p.wantAllocs(1, "")
 	})
 }

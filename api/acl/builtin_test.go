@@ -4,16 +4,15 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
-// snapshotAt returns the state of a cluster with the namespace "shop", after the commands.
-func snapshotAt(t *testing.T, level int, cmds ...state.Command) *state.Snapshot {
+// snapshotAfter returns the state of a cluster with the namespace "shop", after the commands.
+func snapshotAfter(t *testing.T, cmds ...state.Command) *state.Snapshot {
 	t.Helper()
 	store := state.NewStore()
 	setup := []state.Command{state.InitCluster{ClusterID: "c", Time: 1}, state.Lead{NodeID: "s1", Time: 2},
-		state.RaiseLevel{Term: 1, Level: level}, state.PutNamespace{Namespace: &state.Namespace{Name: "shop"}}}
+		state.RaiseLevel{Term: 1, Level: state.MaxLevel}, state.PutNamespace{Namespace: &state.Namespace{Name: "shop"}}}
 	for i, cmd := range append(setup, cmds...) {
 		if err, failed := store.ApplyCommand(uint64(i+1), 1, cmd).(error); failed {
 			t.Fatal(err)
@@ -23,30 +22,18 @@ func snapshotAt(t *testing.T, level int, cmds ...state.Command) *state.Snapshot 
 }
 
 func TestPolicyNames(t *testing.T) {
-	for _, tt := range []struct {
-		name  string
-		level int
-		want  bool
-	}{
-		{"developer@shop", 4, true},
-		{"developer@shop", 3, false},
-		{"developer@*", 4, false},
-		{"developer@missing", 4, false},
-		{"operator@shop", 4, false},
-		{"management@shop", 4, false},
-		{"ci", feature.CIPolicy, true},
-		{"ci", feature.CIPolicy - 1, false},
-		{"ci@shop", feature.CIPolicy, true},
-		{"ci@shop", feature.CIPolicy - 1, false},
+	for name, want := range map[string]bool{
+		"developer@shop": true, "ci": true, "ci@shop": true,
+		"developer@*": false, "developer@missing": false, "operator@shop": false, "management@shop": false,
 	} {
-		if got := Policy(snapshotAt(t, tt.level), tt.name); (got != nil) != tt.want {
-			t.Errorf("%+v: got %+v", tt, got)
+		if got := Policy(snapshotAfter(t), name); (got != nil) != want {
+			t.Errorf("%s: got %+v", name, got)
 		}
 	}
 }
 
 func TestScopedPolicyStaysInItsNamespace(t *testing.T) {
-	r := rights(Policy(snapshotAt(t, state.MaxLevel), "developer@shop"))
+	r := rights(Policy(snapshotAfter(t), "developer@shop"))
 	if !r.Allows(api.CapAllocExec, "shop") || r.Allows(api.CapReadJob, "default") {
 		t.Errorf("wrong namespaces: %+v", r)
 	}
@@ -60,7 +47,7 @@ func TestScopedPolicyStaysInItsNamespace(t *testing.T) {
 
 // A token may name a user-defined policy "ci" that predates the built-in one, and that has since been deleted.
 func TestTokenKeepsItsCIPolicy(t *testing.T) {
-	snap := snapshotAt(t, state.MaxLevel)
+	snap := snapshotAfter(t)
 	for _, want := range []bool{true, false} {
 		token := &state.ACLToken{SecretHash: "h", Policies: []string{state.PolicyCI}, BuiltInCI: want}
 		if got := new(Book).Of(snap, token).Allows(api.CapSubmitJob, "shop"); got != want {
@@ -72,7 +59,7 @@ func TestTokenKeepsItsCIPolicy(t *testing.T) {
 func TestTasksDoNotShareCachedRights(t *testing.T) {
 	task := state.JobACL{Namespace: "shop", JobID: "web", Group: "g", Task: "t"}
 	sidecar := state.JobACL{Namespace: "shop", JobID: "web", Group: "g", Task: "sidecar"}
-	snap := snapshotAt(t, state.MaxLevel,
+	snap := snapshotAfter(t,
 		state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "p", Node: "read", JobACL: &task}})
 
 	book := new(Book)

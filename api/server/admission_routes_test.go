@@ -99,7 +99,7 @@ func TestDispatchCannotTakePort(t *testing.T) {
 	})
 }
 
-func TestOlderClientKeepsIsolation(t *testing.T) {
+func TestRequestWithoutIsolatedKeepsIsolation(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.addTeams()
 		h.raw("s1:4646", http.MethodPut, "/v1/namespace/bank", nil, []byte(`{"Description":"money"}`))

@@ -8,12 +8,11 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/convert/origin"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
 
-func TestOlderClientRemovesPolicyOnlyWithJobFiles(t *testing.T) {
+func TestRequestWithoutManifestsRemovesPolicyOnlyWithJobFiles(t *testing.T) {
 	web := func(allowFrom ...string) *state.Job {
 		j := testJob("web", 1)
 		j.TaskGroups[0].Name = j.ID
@@ -22,27 +21,25 @@ func TestOlderClientRemovesPolicyOnlyWithJobFiles(t *testing.T) {
 	}
 	source := &state.Submission{Source: "# Converted from Deployment/web\njob \"web\" {}", Format: state.FormatHCL}
 
-	for _, level := range []int{feature.Origins - 1, feature.Origins} {
-		runCluster(t, func(t *testing.T, h *testCluster) {
-			h.must(state.RaiseLevel{Term: testTerm, Level: level})
-			h.must(state.RegisterJob{Job: web("none")})
-			c, index := h.client("s2"), h.current().Job("default", "web").JobModifyIndex
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+		h.must(state.RegisterJob{Job: web("none")})
+		c, index := h.client("s2"), h.current().Job("default", "web").JobModifyIndex
 
-			req := &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: web(), JobModifyIndex: index}}}
-			_, err := c.CheckApply(t.Context(), req) // a dry run
-			h.check(err)
+		req := &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: web(), JobModifyIndex: index}}}
+		_, err := c.CheckApply(t.Context(), req) // a dry run
+		h.check(err)
 
-			req.Jobs[0].Submission = source
-			if _, err := c.CheckApply(t.Context(), req); !errors.Is(err, api.ErrConflict) {
-				t.Errorf("level %d, manifests: got %v", level, err)
-			}
+		req.Jobs[0].Submission = source
+		if _, err := c.CheckApply(t.Context(), req); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("manifests: got %v", err)
+		}
 
-			got, err := c.ApplyJobs(t.Context(), req, api.WriteOptions{})
-			if err != nil || !strings.Contains(fmt.Sprint(got.Jobs[0].Warnings), "lose its network policy") {
-				t.Errorf("level %d, job files: got %v, %v", level, got, err)
-			}
-		})
-	}
+		got, err := c.ApplyJobs(t.Context(), req, api.WriteOptions{})
+		if err != nil || !strings.Contains(fmt.Sprint(got.Jobs[0].Warnings), "lose its network policy") {
+			t.Errorf("job files: got %v, %v", got, err)
+		}
+	})
 }
 
 // Keeping the build of the Job instead would start the new build of other workloads without their migration.
@@ -62,8 +59,8 @@ func TestMovedTagOfJob(t *testing.T) {
 		want                                string
 	}{
 		"manifests":                {described: true, refused: true, want: "would run again"},
-		"older client, pod block":  {hasPod: true, refused: true, want: "would run again"},
-		"older client's check":     {isCheck: true, refused: true, want: "nothing was applied"},
+		"no Manifests, pod block":  {hasPod: true, refused: true, want: "would run again"},
+		"no Manifests, check":      {isCheck: true, refused: true, want: "nothing was applied"},
 		"job file, or its dry run": {want: "will be refused"},
 	} {
 		c, j, req := seed("a"), seed("b").Job, applyEnvelope{isCheck: tc.isCheck}

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
-	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,9 +17,6 @@ func TestConfinedJobGetsNoLaterHostVolume(t *testing.T) {
 			n.Level = state.MaxLevel
 			h.must(state.RegisterNode{Node: &n})
 		}
-		outdated := testNode("outdated")
-		outdated.Level = 5
-		h.must(state.RegisterNode{Node: outdated})
 
 		submit := func(id string, capability api.Capability) *state.Job {
 			job := inContainer(testJob(id, 1))
@@ -173,34 +168,5 @@ func TestPartlyGrantedHostVolumesAreRefused(t *testing.T) {
 		wantAllowed(t, "scaling up", scale("custom", 2), false)
 		h.check(scale("management", 3))
 		h.check(scale("custom", 2))
-	})
-}
-
-func TestUnmarkedJobMustBeCommittedBelowLevel6(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *testCluster) {
-		snap := st.New(t, func(c *st.Cluster) { c.Level = 5 }).Snapshot()
-		for capability, want := range map[api.Capability]int{api.CapDeployContainers: 5, api.CapSubmitJob: 0} {
-			c := h.callWith("job.register", granting("*", capability))
-			c.ctx = t.Context()
-			err := c.confineVolumes(snap, jobWithMedia("web:0", 1))
-			if got, _ := feature.CheckedLevel(c.ctx); got != want || err != nil {
-				t.Errorf("%s: got level %d, %v, want %d", capability, got, err, want)
-			}
-		}
-	})
-}
-
-func TestCopyOfAStoredJobMustBeCommittedBelowLevel6(t *testing.T) {
-	runCluster(t, func(t *testing.T, h *testCluster) {
-		h.must(state.RaiseLevel{Term: testTerm, Level: 5})
-		h.must(state.RegisterJob{Job: testJob("web", 2)})
-
-		c := h.callWith("job.scale web", granting("*", api.CapSubmitJob))
-		_, err := c.updateJob(&api.ScaleRequest{}, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) {
-			return specOf(old), nil
-		})
-		if got, _ := feature.CheckedLevel(c.ctx); got != 5 || err != nil {
-			t.Errorf("got level %d, %v, want 5", got, err)
-		}
 	})
 }

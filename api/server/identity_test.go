@@ -3,7 +3,6 @@ package server
 import (
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/api"
@@ -33,18 +32,6 @@ func (fixtureSets) Identities() map[string]fixture {
 			return api.IdentityRequest{NodeID: "c1", AllocID: id, Task: "server", Name: state.DefaultIdentity}
 		}},
 	}
-}
-
-// TestIdentityBelowLevel4 checks that a cluster that is being upgraded still accepts a job with an identity.
-func TestIdentityBelowLevel4(t *testing.T) {
-	runCluster(t, func(t *testing.T, h *testCluster) {
-		h.must(state.RaiseLevel{Term: testTerm, Level: 3})
-		res, err := h.client("c1").RegisterJob(t.Context(), &api.JobRegisterRequest{Job: jobWithIdentity()},
-			api.WriteOptions{})
-		if err != nil || len(res.Warnings) != 1 || !strings.HasPrefix(res.Warnings[0], "identity is ignored") {
-			t.Errorf("%+v, %v", res, err)
-		}
-	})
 }
 
 func TestTaskAPIRequiresToken(t *testing.T) {

@@ -39,7 +39,6 @@ func TestWhenTheLeaderQueriesRegistries(t *testing.T) {
 		true: {"due": nil},
 		false: {
 			"passive":       statetest.Passive,
-			"older servers": func(c *statetest.Cluster) { c.Level = 6 },
 			"no pinned tag": func(c *statetest.Cluster) { c.Job.TaskGroups[0].Tasks[0].Config["image"] = "app:1" },
 		},
 	})

@@ -59,7 +59,7 @@ func (c *call) checkCopies(snap *state.Snapshot, job *state.Job, files []envFile
 	return nil
 }
 
-// checkPlainCopies finds the services that an earlier release has left the values of their env_file in the job.
+// checkPlainCopies finds the tasks that have a replaced value in the job itself.
 func checkPlainCopies(job *state.Job, replaced map[string]string) error {
 	for _, g := range job.TaskGroups {
 		for _, t := range g.Tasks {

@@ -15,16 +15,6 @@ func scalingTestJob() *api.JobRegisterRequest {
 	return &api.JobRegisterRequest{Job: j}
 }
 
-func TestScalingBeforeUpgrade(t *testing.T) {
-	runCluster(t, func(t *testing.T, h *testCluster) {
-		h.must(state.RaiseLevel{Term: testTerm, Level: 3})
-		res, err := h.client("s2").RegisterJob(t.Context(), scalingTestJob(), api.WriteOptions{})
-		if err != nil || !strings.Contains(strings.Join(res.Warnings, "\n"), "scaling is ignored until") {
-			t.Errorf("got %+v, %v", res, err)
-		}
-	})
-}
-
 func TestScaledCountSurvivesJobOperations(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c, w := t.Context(), h.client("s2"), api.WriteOptions{}

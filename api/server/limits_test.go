@@ -275,6 +275,13 @@ func TestReaderThatDoesNotRead(t *testing.T) {
 	})
 }
 
+func TestClientOfAnOldLevelIsRefused(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		res, data := h.raw("s1:4646", "GET", "/v1/jobs", http.Header{api.HeaderLevel: {"6"}}, nil)
+		expectError(t, res, data, api.CodeInvalid)
+	})
+}
+
 func TestUnknownPathsAndMethods(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, path := range []string{"/", "/v1", "/v1/", "/v1/job/", "/v1/node/a/b/c", "/v2/jobs", "/v1/jobs/prase"} {

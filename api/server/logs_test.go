@@ -1,14 +1,10 @@
 package server
 
 import (
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/state"
 )
 
 // Logs returns the fixtures of the merged log routes.
@@ -21,29 +17,6 @@ func (fixtureSets) Logs() map[string]fixture {
 		"node-protocol.logs.copies":  {as: "s1", body: func(*matrix) any { return api.LogCopiesRequest{} }},
 		"node-protocol.logs.deleted": {as: "s1", body: func(*matrix) any { return api.DeletedLogs{} }},
 		"node-protocol.purged":       {as: "n1", body: func(*matrix) any { return api.PurgedRequest{NodeID: "n1"} }},
-	}
-}
-
-func TestLogTimesOfOldNodesAreApproximate(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"Alloc": "a", "Time": 1, "Line": "text"}`+"\n{}\n")
-	}))
-	defer node.Close()
-	client, err := api.New(api.Config{Addr: node.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-
-	for n, want := range map[*state.Node]bool{{Level: 4}: true, {Level: 5}: false} {
-		n.PeerAddr = node.Listener.Addr().String()
-		j := &jobLogs{req: &api.JobLogsRequest{}, nodes: client, events: make(chan logEvent, 2)}
-		if err := j.read(t.Context(), &nodeLogs{node: n, retried: true}, false); err != nil || len(j.events) != 1 {
-			t.Fatalf("level %d: got %d lines, %v", n.Level, len(j.events), err)
-		}
-		if e := <-j.events; e.line.Approximate != want {
-			t.Errorf("level %d: got %+v", n.Level, e.line)
-		}
 	}
 }
 

@@ -90,24 +90,3 @@ func TestOnlyOperatorsCreateTrustedNamespaces(t *testing.T) {
 		}
 	})
 }
-
-func TestPrefixedImageFileIsRefusedAtLevel5(t *testing.T) {
-	runCluster(t, func(t *testing.T, h *testCluster) {
-		h.must(state.RaiseLevel{Term: testTerm, Level: 5})
-		h.must(state.PutNamespace{Namespace: &state.Namespace{
-			Name: "default", Capabilities: state.RestrictedCapabilities(),
-		}})
-
-		for image, want := range map[string]error{"docker://redis": nil, "docker://file:///a.tar": api.ErrConflict} {
-			job := testJob("web", 1)
-			g := &job.TaskGroups[0]
-			g.Networks = []state.Network{{Mode: state.NetworkBridge}}
-			g.Tasks[0].Driver, g.Tasks[0].Config = "docker", map[string]any{"image": image}
-
-			_, err := h.client("s1").RegisterJob(t.Context(), &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
-			if !errors.Is(err, want) {
-				t.Errorf("%s: got %v, want %v", image, err, want)
-			}
-		}
-	})
-}

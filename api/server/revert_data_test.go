@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -156,21 +155,5 @@ func TestRevertDataIsConfirmedAndHappensOnce(t *testing.T) {
 			}
 		}
 		wantCode(t, errOf(c.RevertJobData(ctx, "notes", api.DataRevertRequest{}, api.WriteOptions{})), api.CodeConflict)
-	})
-}
-
-func TestOldNodeRestoresOnlyUnusedVolumes(t *testing.T) {
-	runCluster(t, func(t *testing.T, h *testCluster) {
-		h.updatedJob("notes")
-		n := *h.current().Node("c1")
-		n.Level = feature.UpdateSnapshots - 1
-		h.must(state.RegisterNode{Node: &n})
-
-		ctx, c, w := t.Context(), h.client("s1"), api.WriteOptions{}
-		wantCode(t, errOf(c.RevertJobData(ctx, "notes", api.DataRevertRequest{}, w)), api.CodeConflict)
-		res, err := c.RestoreVolume(ctx, "notes", api.VolumeSnapshotRequest{Name: "monday", StopJobs: true}, w)
-		if err != nil || res.Previous == "" || len(h.current().SnapshotRestores()) > 0 {
-			t.Errorf("got %+v, %v", res, err)
-		}
 	})
 }

@@ -272,13 +272,3 @@ func TestMetrics(t *testing.T) {
 		}
 	})
 }
-
-// TestOldAgentsFallBack checks the response to older agents, which first request a dedicated connection for small
-// writes. A response with a status makes them fall back to plain requests. Without one they would try that path again
-// for every write.
-func TestOldAgentsFallBack(t *testing.T) {
-	runCluster(t, func(t *testing.T, h *testCluster) {
-		res, data := h.raw("s1:4647", http.MethodGet, "/v1/node-protocol/line", websocketHeaders(), nil)
-		expectError(t, res, data, api.CodeNoRoute)
-	})
-}

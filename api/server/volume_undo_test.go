@@ -190,10 +190,7 @@ func TestRestoreWarning(t *testing.T) {
 	st.Check(t, st.SecondVolume(nil), warning("s"), st.Cases[string]{
 		"":            {"complete": nil},
 		waits("data"): {"incomplete": pending("data")},
-		keeps: {
-			"directory": func(c *st.Cluster) { c.Volume.Pool = nil },
-			"level 5":   func(c *st.Cluster) { c.Level = 5 },
-		},
+		keeps:         {"directory": func(c *st.Cluster) { c.Volume.Pool = nil }},
 	})
 	st.Check(t, st.SecondVolume(nil), warning("before-import-1"), st.Cases[string]{
 		keeps: {"undo of an import": nil}, waits("wal"): {"not while it waits": pending("wal")},

@@ -319,7 +319,7 @@ func TestStopRestartEligibility(t *testing.T) {
 		if _, err := c.RestartAllocation(t.Context(), a.ID, "slow", api.WriteOptions{}); err != nil {
 			t.Errorf("a task that takes a minute to stop: %v", err)
 		}
-		noDelay := api.WriteOptions{NoShutdownDelay: true} // ignored at this feature level
+		noDelay := api.WriteOptions{NoShutdownDelay: true}
 		if _, err := c.StopAllocation(t.Context(), a.ID, noDelay); err != nil {
 			t.Fatal(err)
 		}

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/manifest"
-	"github.com/drover-io/drover/internal/feature"
 )
 
 // shopFile writes a file below the directory shop.
@@ -108,17 +105,6 @@ func TestPinKeepIsRefused(t *testing.T) {
 		h.push("1")
 		h.file("web.hcl", `job "web" {`+pullingGroup("web", "", false)+"}")
 		h.pipe("", "apply -f $TMP/web.hcl --pin=keep --pull", 1, "contradict")
-
-		proxy := h.bufferingProxy()
-		older := serveHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != "/v1/status/access" {
-				proxy.ServeHTTP(w, r)
-			} else if err := json.NewEncoder(w).Encode(api.AccessInfo{Level: feature.StackSources - 1}); err != nil {
-				t.Error(err)
-			}
-		}))
-		h.pipe("", "apply -f $TMP/web.hcl --pin=keep --address "+older, 1, "--pin=keep needs a cluster at level")
-		h.wantJobs("")
 
 		// A registration needs no earlier request for that.
 		h.must("apply", "-f", h.tmp+"/web.hcl")

@@ -78,15 +78,9 @@ func TestComposePasswords(t *testing.T) {
 		h.file(".env", "API_TOKEN=sesame6")
 		h.pipe("", apply+pipeline, 1, "differs from the project: API_TOKEN changed")
 
-		older := h.intercept("/v1/vars/compare/compose/shop/web", func() *api.Error {
-			return api.NewError(api.CodeNoRoute, "", "path not found")
-		})
-		h.pipe("", apply+token+" --dry-run --address "+older, 0, "written without comparing")
-
 		h.file("compose.yml", strings.NewReplacer("DB_PASSWORD", "API_TOKEN", "{", "{mem_limit: 900g, ").
 			Replace(composeShop("web")))
 		h.pipe("", apply+token, 1, "web cannot be placed")
-		h.pipe("", apply+token+" --address "+older, 1, "web cannot be placed")
 		h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame4"})
 	})
 }

@@ -75,7 +75,8 @@ func TestReadOnlyFileFollowsProject(t *testing.T) {
 	})
 }
 
-func TestPipelineKeepsTheEarlierForm(t *testing.T) {
+// A stored job may have its files in a volume that was filled once.
+func TestReadOnlyMountLeavesFilledVolumeIntact(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
@@ -84,11 +85,12 @@ func TestPipelineKeepsTheEarlierForm(t *testing.T) {
 		h.file("compose.yml", project)
 		h.file("icon", "\x00")
 		h.must("volume", "create", "p_icon")
-		h.must("apply", "--stack", "p", "-f", h.file("p.hcl", string(h.converted(project, "web").Job)))
+		stored := h.converted(strings.Replace(project, ":ro", "", 1))
+		h.must("apply", "--stack", "p", "-f", h.file("p.hcl", string(stored.Job)))
 
-		h.file("compose.yml", strings.Replace(project, "{web:", "{db: {image: "+kubeImage+"}, web:", 1))
-		h.pipe("", apply+" --token "+h.must("acl", "token", "create", "--policy", "ci", "-t", "{{.SecretID}}"), 0, "")
+		h.pipe("", apply, 0, "")
 		h.pipe("", apply, 0, "unchanged")
 		h.wantJobs("default/p:1")
+		h.must("volume", "status", "p_icon")
 	})
 }

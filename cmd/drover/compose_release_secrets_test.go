@@ -101,9 +101,5 @@ func TestProjectBecomesAReleaseAndBack(t *testing.T) {
 				h.wantSecrets(uint64(i-1), fmt.Sprint("pw", i-1))
 			}
 		}
-
-		if r := h.converted(project+", x-drover: {}}", "web"); r.Secrets["compose/shop/web"] == nil {
-			t.Error("an unchanged service from an earlier release would restart")
-		}
 	})
 }

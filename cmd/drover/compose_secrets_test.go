@@ -11,15 +11,14 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/jobspecs/compose"
-	"github.com/drover-io/drover/state"
 )
 
 // converted converts a project whose files are in h.tmp.
-func (h *storyCluster) converted(project string, running ...string) *compose.Result {
+func (h *storyCluster) converted(project string) *compose.Result {
 	h.t.Helper()
 	r, err := compose.Convert(h.t.Context(), compose.Input{
 		Files: []compose.Source{{Name: "compose.yml", Text: []byte(project)}}, Dir: h.tmp, JobDir: h.tmp,
-		Apply: true, Running: running,
+		Apply: true,
 	})
 	if err != nil {
 		h.t.Fatal(err)
@@ -86,37 +85,6 @@ func TestMissingOptionalEnvFileKeepsSecrets(t *testing.T) {
 	})
 }
 
-func TestVisibleValuesWaitForAChange(t *testing.T) {
-	tier.Slow(t, "starts an agent and applies a project")
-	inVirtualTime(t, func(t *testing.T) {
-		h := newStoryCluster(t).ready().asDeveloper()
-		const apply = "apply -f $TMP/compose.yml"
-		const service = ": {image: " + kubeImage + ", env_file: .env, volumes: [./key:/key:ro], mem_limit: 64m"
-		project := "name: shop\nservices:\n  db" + service + "}\n  web" + service
-		h.file(".env", "HOOK=sesame")
-		h.file("key", "-----BEGIN PRIVATE KEY-----")
-
-		r := h.converted(project+"}", "db", "web")
-		h.must("apply", "--stack", "shop", "-f", h.file("shop.hcl", string(r.Job)))
-
-		h.file("compose.yml", project+"}")
-		h.pipe("", apply, 0, "db, web: the values of HOOK stay visible")
-		h.pipe("", apply, 0, "db, web: the private keys in key stay visible")
-		h.wantJobs("default/shop:0")
-
-		h.file("compose.yml", project+", user: bob}")
-		h.pipe("", apply, 0, "Warning: db: the values of HOOK")
-		j, _, err := h.api.Job(t.Context(), "shop", api.QueryOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		shows := func(g *state.TaskGroup) bool { return g.Tasks[0].Env["HOOK"] == "sesame" }
-		if !shows(j.Group("db")) || shows(j.Group("web")) {
-			t.Errorf("want only web to hide its values, got %+v", j.TaskGroups)
-		}
-	})
-}
-
 func TestEnvFileIsPartOfTheVersion(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {
@@ -175,7 +143,7 @@ func TestEnvFileIsPartOfTheVersion(t *testing.T) {
 	})
 }
 
-func TestChangedPasswordEndsTheEarlierForm(t *testing.T) {
+func TestPasswordMovesToAnEnvFile(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
@@ -183,9 +151,8 @@ func TestChangedPasswordEndsTheEarlierForm(t *testing.T) {
 		h.file("compose.yml", project)
 		h.file(".env", "DB_PASSWORD=old")
 		h.must("var", "put", "compose/shop/web", "DB_PASSWORD=old")
-		h.must("apply", "--stack", "shop", "-f", h.file("shop.hcl", string(h.converted(project, "web").Job)))
-		h.pipe("", "apply -f $TMP/compose.yml", 0, "unchanged")
-		h.wantJobs("default/shop:0")
+		stored := h.converted(strings.Replace(project, "env_file: .env", "environment: [DB_PASSWORD]", 1))
+		h.must("apply", "--stack", "shop", "-f", h.file("shop.hcl", string(stored.Job)))
 
 		h.file(".env", "DB_PASSWORD=$UNSET")
 		h.pipe("", "apply -f $TMP/compose.yml", 1, "would empty secrets of web")

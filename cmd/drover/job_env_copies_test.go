@@ -29,27 +29,16 @@ func TestEnvFileValueLeavesNoCopy(t *testing.T) {
 	})
 }
 
-func TestEnvFileValueOfServiceInEarlierForm(t *testing.T) {
+func TestEnvFileValueThatAnotherTaskHasInItsJob(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
-		const service = ": {image: " + kubeImage + ", env_file: .env}"
-		const project = "name: shop\nservices:\n  db" + service + "\n  web" + service
-		h.file(".env", "MODE=a\nAPI_KEY=k1")
-		h.file("compose.yml", project)
-		h.must("var", "put", "compose/shop/db", "API_KEY=k1")
-		h.must("var", "put", "compose/shop/web", "API_KEY=k1")
-		h.must("apply", "--stack", "shop", "-f", h.file("shop.hcl", string(h.converted(project, "db", "web").Job)))
-
-		h.file("compose.yml", project[:len(project)-1]+", user: bob}")
-		h.pipe("", "apply -f $TMP/compose.yml", 0, "Warning: db: the values of MODE")
-		h.pipe("", "job env set shop API_KEY=k2 --detach", 1, "value of API_KEY in another secret")
-		h.pipe("", "job env set shop MODE=b --detach", 1, "task db/db would keep the current value of MODE")
-		h.pipe("", "job env set shop MODE=b --task web --detach", 0, "version 2")
-
-		h.file(".env", "MODE=a\nAPI_KEY=k2")
+		h.file(".env", "MODE=a")
+		h.file("compose.yml", "name: shop\nservices:\n  db: {image: "+kubeImage+", environment: {MODE: a}}\n"+
+			"  web: {image: "+kubeImage+", env_file: .env}")
 		h.pipe("", "apply -f $TMP/compose.yml", 0, "")
-		h.wantSecrets(1, "a k1")
-		h.wantSecrets(3, "a k2")
+
+		h.pipe("", "job env set shop MODE=b --detach", 1, "task db/db would keep the current value of MODE")
+		h.pipe("", "job env set shop MODE=b --task web --detach", 0, "version 1")
 	})
 }

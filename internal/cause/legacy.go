@@ -79,16 +79,6 @@ func OfNotRestarting(c Code, reason string) Code {
 	return orIf(c, Unrecoverable, reason == "the error is not recoverable on this node")
 }
 
-// OfNotReady returns why an instance of a service is not ready. Without a code, it reports any check as failing.
-func OfNotReady(c Code, why string) Code {
-	return orIf(c, CheckFailing, strings.Contains(why, "check"))
-}
-
-// OfVolumeMember returns why a copy of a volume is not ready.
-func OfVolumeMember(c Code, status string) Code {
-	return orIf(c, NodeDown, strings.HasPrefix(status, "node is"))
-}
-
 // OfSkippedOrder returns why no certificate is ordered.
 func OfSkippedOrder(c Code, reason string) Code {
 	return orIf(c, OverLimit, reason == "the namespace has used its share of the certificates")
@@ -104,26 +94,6 @@ func OfProbe(c Code, detail string) Code {
 	c = orIf(c, NoResponse, detail == "timed out" || detail == "no packet arrived")
 	return orIf(c, AgentUnresponsive, detail == "it accepts connections, but its agent does not respond")
 }
-
-// OfRejection returns why an agent rejected a request.
-func OfRejection(c Code, message string) Code {
-	c = orIf(c, UnknownPath, strings.HasPrefix(message, "there is no path "))
-	return orIf(c, UnknownField, strings.HasPrefix(message, "the body has an unknown field "))
-}
-
-// NeedsLevel reports whether an older agent rejected a request because the feature level is too low.
-func NeedsLevel(message string) bool { return strings.Contains(message, "needs level") }
-
-// LacksSubmissions reports whether an older agent rejected a job because its source text was attached.
-func LacksSubmissions(message string) bool { return strings.Contains(message, `"Submission"`) }
-
-// LacksRestartOptions reports whether an older agent rejected a restart because of its options.
-func LacksRestartOptions(message string) bool {
-	return strings.Contains(message, "Queue") || strings.Contains(message, "no_shutdown_delay")
-}
-
-// LacksPreparation reports whether an older agent rejected a stop because it cannot prepare the replacement.
-func LacksPreparation(message string) bool { return strings.Contains(message, `"prepare_first"`) }
 
 // orIf returns derived if c is empty and the text matches, and otherwise c.
 func orIf(c, derived Code, matches bool) Code {

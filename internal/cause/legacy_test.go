@@ -13,14 +13,10 @@ func TestTextIsReadOnlyWithoutCode(t *testing.T) {
 		{ofVersion, "version 3 failed, version 1 was restored", AutoReverted},
 		{ofVersion, "version 2 failed, version 1 was restored", ""},
 		{OfRestart, "the node is shutting down", NodeShutdown},
-		{OfNotReady, `its check "a" is critical`, CheckFailing},
-		{OfVolumeMember, "node is down", NodeDown},
 		{OfSkippedOrder, "the namespace has used its share of the certificates", OverLimit},
 		{ofOrder, "validate that http://a.test reaches this cluster: timeout", HTTPChallenge},
 		{OfProbe, "no packet arrived", NoResponse},
 		{OfProbe, "it accepts connections, but its agent does not respond", AgentUnresponsive},
-		{OfRejection, "there is no path /v1/a", UnknownPath},
-		{OfRejection, `the body has an unknown field "A"`, UnknownField},
 	} {
 		if got := c.of("", c.text); got != c.want {
 			t.Errorf("%q without a code = %q, want %q", c.text, got, c.want)

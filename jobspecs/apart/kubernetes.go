@@ -16,7 +16,6 @@ type ManifestRequest struct {
 	Namespace   string   // of the objects that have none
 	Skip        []string // objects and fields to omit
 	DefaultCaps []string // Linux capabilities that nodes allow by default
-	Level       int      // the cluster's feature level
 }
 
 // ManifestConversion is the result of converting manifests. Result is nil if and only if there are Errors. The items of
@@ -34,7 +33,7 @@ func ConvertManifests(ctx context.Context, r ManifestRequest) (*ManifestConversi
 func (r *ManifestRequest) convert(check jobspecs.Check) (c ManifestConversion) {
 	result, err := kubernetes.Convert(kubernetes.Input{
 		Files:     []kubernetes.Source{{Name: "manifests", Text: []byte(r.Source)}},
-		Namespace: r.Namespace, Skip: r.Skip, DefaultCaps: r.DefaultCaps, Level: r.Level,
+		Namespace: r.Namespace, Skip: r.Skip, DefaultCaps: r.DefaultCaps,
 		Parse: func(j kubernetes.Job) (*state.Job, error) {
 			job, err := jobspecs.SubmissionParser(check)(&state.Submission{Source: string(j.HCL)})
 			if err != nil {

@@ -38,10 +38,6 @@ type Input struct {
 	// the user to.
 	Apply bool
 
-	// Running lists services that a release deployed which stored only recognizable passwords, and copied each
-	// directory once. They are converted in that way, so that they need not restart.
-	Running []string
-
 	// Copies lists the volumes below CopyPrefix that the project's stored job mounts. KeepCopies is set if the caller
 	// cannot fill others.
 	Copies     []string
@@ -85,8 +81,6 @@ type Result struct {
 	// OptionalEnvFiles lists the entries of env_file that are not required.
 	OptionalEnvFiles []OptionalEnvFile
 
-	// Postponed tells what the services of Input.Running go without.
-	Postponed []Note
 	// Mounts lists the mounts of the project's paths that need the caller's attention.
 	Mounts []Mount
 
@@ -172,7 +166,7 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 
 	r := &Result{
 		Name: p.Name, Job: job, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
-		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices, Postponed: c.postponedNotes(),
+		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices,
 		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik, traefikGaps: c.traefikGaps,
 		unsetLabels: c.unsetLabels(), OptionalEnvFiles: c.optionalEnvFiles(), Undecrypted: undecrypted,
 	}
@@ -216,7 +210,6 @@ type converter struct {
 	reported  []Mount
 	notes     hclgen.Notes
 	refusals  hclgen.Notes
-	postponed hclgen.Notes
 	copies    map[string]pathCopy // the results of copyOf, by path
 	prereqs   *hclgen.Prerequisites
 

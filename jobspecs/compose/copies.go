@@ -66,13 +66,7 @@ func (c *converter) follow(s *service, root boundPath, m *mount) CopyState {
 		c.copies[root.path] = found
 	}
 
-	switch {
-	case c.isRunning(s.Name):
-		if found.name != "" || found.state == CopyNotMade {
-			c.postpone(s.Name, "edits in "+root.path+" do not arrive")
-		}
-		return 0
-	case found.name == "":
+	if found.name == "" {
 		return found.state
 	}
 

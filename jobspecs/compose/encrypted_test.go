@@ -41,7 +41,7 @@ func convertEncrypted(t *testing.T, files map[string]string, edits ...func(*Inpu
 		if diags.HasErrors() {
 			t.Fatalf("%v\n%s", diags, r.Job)
 		}
-		visible = fmt.Sprint(string(r.Job), notesText(r), r.Postponed, r.Unset, r.Incomplete, job.TaskGroups)
+		visible = fmt.Sprint(string(r.Job), notesText(r), r.Unset, r.Incomplete, job.TaskGroups)
 	}
 	if strings.Contains(visible, "sesame") || shownMarker.MatchString(visible) {
 		t.Errorf("a secret or a placeholder is visible:\n%s", visible)
@@ -101,14 +101,10 @@ configs: {c: {content: "$LINES"}}`}, values},
 				t.Errorf("got %q and the secrets %v, want %q", got, r.Secrets, tt.want)
 			}
 
-			// Neither a job file nor the form of an earlier release shows them.
-			for _, edit := range []func(*Input){
-				func(in *Input) { in.Apply = false }, func(in *Input) { in.Running = []string{"web"} },
-			} {
-				r, err := convertEncrypted(t, tt.files, edit)
-				if err != nil || strings.Contains(string(r.Job), "s.yaml") {
-					t.Errorf("got %v and %+v", err, r)
-				}
+			// A job file does not show them either.
+			r, err = convertEncrypted(t, tt.files, func(in *Input) { in.Apply = false })
+			if err != nil || strings.Contains(string(r.Job), "s.yaml") {
+				t.Errorf("got %v and %+v", err, r)
 			}
 		})
 	}

@@ -37,7 +37,6 @@ type embeddedFile struct {
 	perms    string
 	uid, gid string
 	readOnly bool
-	running  bool // its service is in Input.Running
 	partial  bool // the directory has more files than these
 	withKey  bool // its service mounts a private key
 }
@@ -46,7 +45,7 @@ type embeddedFile struct {
 func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 	var out []embeddedFile
 	used := map[string]bool{"secrets/" + secretLabel + ".json": c.in.Apply}
-	used["secrets/"+envFileLabel+".json"] = c.in.Apply && !c.isRunning(s.Name)
+	used["secrets/"+envFileLabel+".json"] = c.in.Apply
 	add := func(f embeddedFile, dir string) {
 		base := path.Base(f.target)
 		f.dest = dir + "/" + base
@@ -57,9 +56,8 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 		out = append(out, f)
 	}
 	for _, v := range s.Volumes {
-		if f := (embeddedFile{key: "volumes", target: v.Target, running: c.isRunning(s.Name),
-			readOnly: v.ReadOnly}); v.Type == types.VolumeTypeBind &&
-			c.read(v.Source, &f) {
+		f := embeddedFile{key: "volumes", target: v.Target, readOnly: v.ReadOnly}
+		if v.Type == types.VolumeTypeBind && c.read(v.Source, &f) {
 			add(f, "local")
 		}
 	}
@@ -75,16 +73,14 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 			add(f, "secrets")
 		}
 	}
-	c.findPrivateKeys(s.Name, out)
+	c.findPrivateKeys(out)
 	return out
 }
 
 // fileObject converts a config or a secret to an embedded file.
 func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig,
 	o types.FileObjectConfig) (embeddedFile, bool) {
-	f := embeddedFile{
-		key: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true, running: c.isRunning(service),
-	}
+	f := embeddedFile{key: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true}
 	switch {
 	case f.target == "" && kind == "secrets":
 		f.target = r.Source
@@ -150,7 +146,7 @@ func (c *converter) readTexts(source string, f *embeddedFile) (size int, err err
 		}
 
 		text, perms, err := readText(name)
-		if !f.running && c.belongsInVolume(name, text) {
+		if c.belongsInVolume(name, text) {
 			if f.readOnly { // it gets a volume only if none of it is embedded
 				return fs.ErrInvalid
 			}

@@ -3,8 +3,6 @@ package compose
 import (
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/drover-io/drover/state"
@@ -38,22 +36,16 @@ func (c *converter) belongsInVolume(name, text string) bool {
 }
 
 // findPrivateKeys sets withKey for the files of a service.
-func (c *converter) findPrivateKeys(service string, files []embeddedFile) {
-	var keys []string
+func (c *converter) findPrivateKeys(files []embeddedFile) {
+	hasKey := false
 	for _, f := range files {
 		for i, source := range f.sources {
-			if c.in.Apply && hasPrivateKey(f.texts[i]) && !c.isSecretFile(source) {
-				keys = append(keys, relative(c.project.WorkingDir, source))
-			}
+			hasKey = hasKey || (c.in.Apply && hasPrivateKey(f.texts[i]) && !c.isSecretFile(source))
 		}
 	}
 
-	if len(keys) > 0 && c.isRunning(service) {
-		c.postpone(service, "the private keys in "+strings.Join(slices.Compact(keys), ", ")+" stay visible in the job")
-		return
-	}
 	for i := range files {
-		files[i].withKey = len(keys) > 0 && len(files[i].sources) > 0
+		files[i].withKey = hasKey && len(files[i].sources) > 0
 	}
 }
 

@@ -40,7 +40,7 @@ func (c *converter) storeFile(at, path, content string) string {
 func (c *converter) storeSecret(service, name string, o types.FileObjectConfig, decrypts bool) string {
 	at := "secrets." + name
 	store := func(content string, encrypted bool) string {
-		return c.storeFile(at, c.secretPath(service, encrypted, "secrets", name), content)
+		return c.storeFile(at, c.secretPath(encrypted, "secrets", name), content)
 	}
 
 	switch {
@@ -153,9 +153,6 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 			one.dest = path.Join(f.dest, relative(filepath.Join(c.in.JobDir, f.path), source))
 			if c.isSecretFile(source) || f.isStoredKey(f.texts[i]) {
 				variable := c.versionedPath("file", one.path)
-				if f.running {
-					variable = c.variablePath("files", identifier(one.path))
-				}
 				one.data, one.texts = c.storeFile(s.Name+"."+f.key, variable, f.texts[i]), nil
 			} else if isChangedByHCL(f.texts[i]) {
 				encoded := base64.StdEncoding.EncodeToString([]byte(f.texts[i]))

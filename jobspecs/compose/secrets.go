@@ -41,10 +41,9 @@ func (c *converter) versionedPath(kind, name string) string {
 }
 
 // secretPath is like variablePath for a secret that a service reads. In a release it is versioned, because the old
-// version must not get new values, and so is an encrypted one, which a revert restores. A service of Input.Running
-// leaves that form before a value changes.
-func (c *converter) secretPath(service string, encrypted bool, parts ...string) string {
-	if (c.isRelease() || encrypted) && !c.isRunning(service) {
+// version must not get new values, and so is an encrypted one, which a revert restores.
+func (c *converter) secretPath(encrypted bool, parts ...string) string {
+	if c.isRelease() || encrypted {
 		return c.versionedPath(secretLabel, c.variablePath(parts...))
 	}
 	return c.variablePath(parts...)
@@ -52,7 +51,7 @@ func (c *converter) secretPath(service string, encrypted bool, parts ...string) 
 
 // passwordPath returns the path of the variable with the passwords that the Compose files insert into a service.
 func (c *converter) passwordPath(service string) string {
-	return c.secretPath(service, c.withEncrypted[service], service)
+	return c.secretPath(c.withEncrypted[service], service)
 }
 
 // store adds an item to a variable, and returns its name, which differs from name if that has another value.
@@ -132,7 +131,7 @@ func (c *converter) storeEnvironment(s *types.ServiceConfig) {
 	}
 
 	for _, name := range sorted(s.Environment) {
-		isVersioned := c.variables.fromFile[[2]string{s.Name, name}] && !c.isRunning(s.Name)
+		isVersioned := c.variables.fromFile[[2]string{s.Name, name}]
 		if s.Environment[name] == nil || isVersioned {
 			continue
 		}
@@ -165,19 +164,9 @@ func (c *converter) envFileValues(s types.ServiceConfig) map[string]string {
 
 // storeEnvFiles stores the values of a service's env files.
 func (c *converter) storeEnvFiles(s types.ServiceConfig, values map[string]string) {
-	var visible []string
 	for _, name := range sorted(values) {
-		switch {
-		case !c.isRunning(s.Name):
-			item := c.store(s.Name, c.versionedPath(envFileLabel, s.Name), identifier(name), values[name])
-			s.Environment[name] = new(placeholder(envFileMark + item))
-		case !isPlaceholder(*s.Environment[name]):
-			visible = append(visible, name)
-		}
-	}
-
-	if len(visible) > 0 {
-		c.postpone(s.Name, "the values of "+strings.Join(visible, ", ")+" stay visible in the job")
+		item := c.store(s.Name, c.versionedPath(envFileLabel, s.Name), identifier(name), values[name])
+		s.Environment[name] = new(placeholder(envFileMark + item))
 	}
 }
 

@@ -8,8 +8,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// RunningComment starts a record in the stored source of a Compose project. CLIs below level 7 do not write it.
-const RunningComment = "\n# Services that run as an earlier release converted them:"
+// ProjectMarker is in the stored source of every applied Compose project. Its text cannot change: stored sources have
+// it, and a leader at level 7 refuses a release without it.
+const ProjectMarker = "\n# Services that run as an earlier release converted them:"
 
 // Record describes one build.
 type Record struct {

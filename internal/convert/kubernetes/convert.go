@@ -28,7 +28,6 @@ type Input struct {
 	Namespace   string   // of objects that name none
 	Skip        []string // objects as KIND/NAME, and fields by the end of their path
 	DefaultCaps []string // Linux capabilities that nodes allow by default
-	Level       int      // the cluster's feature level; 0 means the latest
 
 	// Keys decrypts the files that SOPS has encrypted. Without it, their Secrets and ConfigMaps are omitted.
 	Keys *sops.Keys
@@ -128,7 +127,6 @@ func (c *converter) convert() (*Result, error) {
 	c.noteUnused()
 	c.noteAPIName()
 	c.noteStuckRollouts()
-	c.noteLevel()
 	if err := c.err(); err != nil {
 		return nil, err
 	}

@@ -180,7 +180,7 @@ func (e *exposure) needsStaticPort() bool {
 
 func (c *converter) addStaticPort(e *exposure, hostIP string) {
 	for _, b := range e.service.blocksOf(e.Port) {
-		if b.index != nil && !c.widen(e.position, b.workload, podSet{exceptions: []int{*b.index}}, "") {
+		if b.index != nil && !c.widen(e.position, b.workload, podSet{exceptions: []int{*b.index}}) {
 			c.fail(e.position, "a published UDP or DNS port cannot be limited to one pod of "+b.workload.String(),
 				"select the whole workload, or use the type ClusterIP")
 		}

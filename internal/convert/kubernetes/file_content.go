@@ -3,11 +3,9 @@ package kubernetes
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/state"
 )
@@ -19,8 +17,6 @@ type copiedFile struct {
 	data   string
 	text   string // the template
 }
-
-func (c *converter) hasLevel(level int) bool { return c.in.Level == 0 || c.in.Level >= level }
 
 // writeContent writes the last attributes of a template block.
 func (t *task) writeContent(b *hclgen.Body, f file) {
@@ -52,7 +48,7 @@ func storedSize(text string) int {
 // compressing those of a running job would replace its allocations.
 func (c *converter) finishJob(w *workload, job *Job, file *hclgen.Body) {
 	parsed, err := c.formatJob(w, job, file)
-	if err != nil && c.hasLevel(feature.LargeFiles) && w.compressFiles() {
+	if err != nil && w.compressFiles() {
 		c.note(w.pod.field("volumes"), "the files of ConfigMaps are compressed to fit into the job, so a diff does "+
 			"not show their text")
 		parsed, err = c.formatJob(w, job, file)
@@ -61,17 +57,12 @@ func (c *converter) finishJob(w *workload, job *Job, file *hclgen.Body) {
 		_, err = c.formatJob(w, job, file)
 	}
 	if err == nil {
-		c.checkFileCount(w, parsed)
 		return
 	}
 
 	remedy := "change the manifest"
-	switch {
-	case w.copiedBytes() < state.MaxCommandBytes/2:
-	case c.hasLevel(feature.LargeFiles):
+	if w.copiedBytes() >= state.MaxCommandBytes/2 {
 		remedy = "move large files to the image or to a volume"
-	default:
-		remedy = "finish `drover upgrade`, so that files can be compressed"
 	}
 	c.fail(w.root.field("spec"), "the job would be invalid: "+err.Error(), remedy+", or "+w.skipHint())
 }
@@ -109,15 +100,4 @@ func (w *workload) compressFiles() (changed bool) {
 		}
 	}
 	return changed
-}
-
-// checkFileCount refuses a job with more templates than the cluster's level allows. parsed may be nil.
-func (c *converter) checkFileCount(w *workload, parsed *state.Job) {
-	const limit = 100
-
-	exceeds := func(t state.Task) bool { return len(t.Templates) > limit }
-	if parsed != nil && !c.hasLevel(feature.LargeFiles) && slices.ContainsFunc(parsed.TaskGroups[0].Tasks, exceeds) {
-		c.fail(w.pod.field("volumes"), fmt.Sprintf("more than %d files in a container need feature level 6", limit),
-			"finish `drover upgrade`, or select fewer keys with items")
-	}
 }

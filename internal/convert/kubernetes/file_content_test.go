@@ -130,17 +130,3 @@ func TestLargestConfigMaps(t *testing.T) {
 		t.Error("decompression is not limited")
 	}
 }
-
-func TestLargeConfigMapsAtLevel5(t *testing.T) {
-	many := map[string]string{}
-	for i := range 101 {
-		many[fmt.Sprint("f", i)] = "a"
-	}
-
-	for _, files := range []map[string]string{many, {"f": strings.Repeat("<", 200<<10)}} {
-		in := Input{Files: []Source{{"app.json", []byte(jobWithFiles(files))}}, Level: 5, Parse: parseJob}
-		if _, err := Convert(in); err == nil || !strings.Contains(err.Error(), "drover upgrade") {
-			t.Errorf("%d files: %v", len(files), err)
-		}
-	}
-}

@@ -50,8 +50,6 @@ func (c *converter) readHook(w *workload) {
 		}
 	case !precedes || w.kind != "Job":
 		refuse(helmHook, "only Jobs with a pre-install or pre-upgrade hook are supported")
-	case !c.hasPodBlock():
-		refuse(helmHook, "hooks need feature level 6, which the cluster reaches with `drover upgrade`")
 	case w.count == 0:
 		refuse(helmHook, "a suspended hook would never complete")
 	default:

@@ -72,16 +72,12 @@ func TestHookRunsAgainForANewRelease(t *testing.T) {
 }
 
 func TestHooksThatCannotBeEnforcedAreRefused(t *testing.T) {
-	for want, in := range map[string]struct {
-		text  string
-		level int
-	}{
-		"only Jobs with":    {hookJob("a", "pre-delete", ""), 0},
-		"feature level 6":   {hookJob("a", "pre-install", ""), 5},
-		"another namespace": {hookJob("a, namespace: other", "pre-install", ""), 0},
-		"suspended":         {hookJob("a", "pre-install", "") + "  suspend: true\n", 0},
+	for want, text := range map[string]string{
+		"only Jobs with":    hookJob("a", "pre-delete", ""),
+		"another namespace": hookJob("a, namespace: other", "pre-install", ""),
+		"suspended":         hookJob("a", "pre-install", "") + "  suspend: true\n",
 	} {
-		_, err := Convert(Input{Files: []Source{{"app.yaml", []byte(hookedChart + in.text)}}, Level: in.level})
+		_, err := Convert(Input{Files: []Source{{"app.yaml", []byte(hookedChart + text)}}})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

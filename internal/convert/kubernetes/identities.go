@@ -30,10 +30,6 @@ func (c *converter) identities(w *workload, a *admission) (names []string) {
 // policies admit other values too, because a selector holds only one.
 func (c *converter) requiredLabels(from client, a *admission) map[string]string {
 	w, s := from.workload, from.selector
-	if !c.hasPodBlock() {
-		return nil
-	}
-
 	labels, used := w.versionLabels(s.MatchLabels), map[string]string{}
 	maps.Copy(used, labels)
 	for _, e := range s.MatchExpressions {

@@ -57,9 +57,7 @@ func (c *converter) writeTTL(spec *jobSpec, job *hclgen.Body) {
 	if ttl < shortest {
 		c.note(spec.field("ttlSecondsAfterFinished"), "a finished Job is kept for at least a minute")
 	}
-	if ttl > 0 || c.hasPodBlock() {
-		job.Set("keep_for", min(max(ttl, shortest), longest))
-	}
+	job.Set("keep_for", min(max(ttl, shortest), longest))
 }
 
 func (c *converter) writeGroup(w *workload, b *hclgen.Body) {

@@ -149,17 +149,10 @@ func (t *task) mountEmptyDir(m mount, config *hclgen.Body) {
 		if dir.SizeLimit > 0 {
 			options.Set("size", hclgen.Mebibytes(dir.SizeLimit.units()))
 		}
-		if !t.hasPodBlock() {
-			t.note(dir.field("medium"), "an emptyDir in memory is emptied when its container restarts")
-		}
 		return
 	}
 
-	inMemory := dir.Medium == "Memory" && t.hasPodBlock()
-	if dir.Medium == "Memory" && !inMemory {
-		t.note(dir.field("medium"), "an emptyDir with several mounts is on the node's disk, not in memory")
-	}
-	if dir.SizeLimit > 0 && !inMemory {
+	if dir.SizeLimit > 0 && dir.Medium != "Memory" {
 		t.note(dir.field("sizeLimit"), "omitted: to limit the whole allocation, set `ephemeral_disk.size`")
 	}
 	t.writeBind(m, "../alloc/data/"+m.volume.name, config)

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/internal/convert/origin"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -97,10 +96,10 @@ func TestEditKeepsOrigin(t *testing.T) {
 	wantVerdict(t, afterEdit(web, web+admin, web), "restricted route admin")
 }
 
-// undescribed applies d as a client does that predates pod blocks and origins. It returns the refusal, or "".
+// undescribed applies d as a client does that sends no Manifests. It returns the refusal, or "".
 func (d docs) undescribed(t *testing.T, stored docs, recorded bool) (origin.Apply, string) {
 	t.Helper()
-	r, err := Convert(Input{Files: []Source{{"app.yaml", []byte(d)}}, Level: feature.Pods, Parse: parseJob})
+	r, err := Convert(Input{Files: []Source{{"app.yaml", []byte(d)}}, Parse: parseJob})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,9 +113,6 @@ func (d docs) undescribed(t *testing.T, stored docs, recorded bool) (origin.Appl
 		old := storedVersion(a, j)
 		origin.Inherit(j, old)
 		origin.Complete(j, old)
-		if old != nil {
-			j.TaskGroups[0].Pod = old.TaskGroups[0].Pod // as Snapshot.KeepPods does
-		}
 	}
 	if _, refusal := origin.CheckUndescribed(a); refusal != nil {
 		return a, refusal.Problem()
@@ -124,7 +120,7 @@ func (d docs) undescribed(t *testing.T, stored docs, recorded bool) (origin.Appl
 	return a, ""
 }
 
-func TestOlderClientOpensNothing(t *testing.T) {
+func TestUndescribedApplyOpensNothing(t *testing.T) {
 	var d docs
 	web := d.app("web", "web").service("web", "web").ingress("site", "a.test", "/", "web")
 	admin := d.ingress("admin"+allowList, "a.test", "/admin", "web")
@@ -151,7 +147,7 @@ func TestOlderClientOpensNothing(t *testing.T) {
 	}
 }
 
-func TestOlderClientChangesNothing(t *testing.T) {
+func TestUndescribedApplyChangesNothing(t *testing.T) {
 	var d docs
 	input := labeledClient.service("web", "web").with("{port: 80}", "{name: http, port: 80}") +
 		d.app("seed", "seed").asJob() + d.app("set", "set").with("Deployment", "StatefulSet")

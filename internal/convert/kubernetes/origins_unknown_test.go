@@ -49,7 +49,7 @@ func TestPolicyWithoutWorkloadsInItsNamespace(t *testing.T) {
 	}
 }
 
-func TestOlderClientIsWarned(t *testing.T) {
+func TestUndescribedApplyIsWarned(t *testing.T) {
 	web := docs("").app("web", "web").service("web", "web")
 	public := docs("").service("public", "web").with("ClusterIP", "NodePort")
 
@@ -143,7 +143,7 @@ func TestLeftOutPolicyOpensNothing(t *testing.T) {
 			t.Errorf("%s: got %v", name, refusal)
 		}
 		if _, refusal := c.input.undescribed(t, c.stored, c.recorded); (refusal != "") != c.refused {
-			t.Errorf("%s, older client: got %q", name, refusal)
+			t.Errorf("%s, without Manifests: got %q", name, refusal)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestDroppedPolicyCoversItsNamespace(t *testing.T) {
 	second.Stored = first.Jobs
 	wantVerdict(t, second, "refused: the input lacks NetworkPolicy/p")
 	if _, refusal := origin.CheckUndescribed(origin.Apply{Jobs: second.Jobs, Stored: first.Jobs}); refusal == nil {
-		t.Error("an older client escapes the policy")
+		t.Error("an apply without Manifests escapes the policy")
 	}
 }
 

@@ -13,7 +13,7 @@ func (t *task) noteFiles(m mount, all []projection) {
 	}
 
 	uid, gid := t.ids()
-	if !t.hasPodBlock() || valueOr(uid, 0) == 0 || t.w.pod.SecurityContext.FSGroup != nil {
+	if valueOr(uid, 0) == 0 || t.w.pod.SecurityContext.FSGroup != nil {
 		return
 	}
 	readable := 0o004
@@ -35,7 +35,7 @@ func (c *converter) notePodRuntime(w *workload) {
 	security := w.pod.SecurityContext
 	if security.FSGroup != nil && slices.ContainsFunc(w.sortedVolumes(), (*podVolume).takesFSGroup) {
 		text := "clears the setuid and setgid bits of the files in a claim"
-		if c.hasPodBlock() && security.FSGroupChangePolicy != "OnRootMismatch" {
+		if security.FSGroupChangePolicy != "OnRootMismatch" {
 			text += ", and opens them to the group for every new pod; if a program rejects that, set " +
 				"fsGroupChangePolicy: OnRootMismatch"
 		}

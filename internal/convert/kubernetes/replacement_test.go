@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -56,21 +55,14 @@ func TestJobsOfLevel5KeepTheirAllocations(t *testing.T) {
 		stored[j.ID] = j
 	}
 
-	for _, level := range []int{feature.Pods, feature.PodBlock} {
-		r, err := Convert(Input{
-			Files: []Source{{allKinds, []byte(readFile(t, allKinds))}}, Level: level, Parse: parseJob,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+	r, err := Convert(Input{Files: []Source{{allKinds, []byte(readFile(t, allKinds))}}, Parse: parseJob})
+	if err != nil {
+		t.Fatal(err)
+	}
 
-		jobs := parsedJobs(t, r)
-		if got := replacedJobs(stored, jobs); got != "" || len(jobs) != len(stored) {
-			t.Errorf("level %d: %d jobs, of which %q are replaced", level, len(jobs), got)
-		}
-		if hasBlock := jobs["web"].TaskGroups[0].Pod != nil; hasBlock != (level == feature.PodBlock) {
-			t.Errorf("level %d: has a pod block: %t", level, hasBlock)
-		}
+	jobs := parsedJobs(t, r)
+	if got := replacedJobs(stored, jobs); got != "" || len(jobs) != len(stored) {
+		t.Errorf("%d jobs, of which %q are replaced", len(jobs), got)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
 	"github.com/drover-io/drover/internal/cron"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/sentence"
 )
 
@@ -26,9 +25,6 @@ func (c *converter) writePeriodic(spec *cronJobSpec, b *hclgen.Body) {
 	}
 	if !occurs {
 		c.note(at, "matches no date, so the schedule is disabled; start runs with `drover job periodic force`")
-	}
-	if strings.HasPrefix(schedule, cron.IntervalPrefix) && !c.hasLevel(feature.Intervals) {
-		c.fail(at, "@every needs feature level 6", "finish `drover upgrade`, or write a cron expression")
 	}
 
 	b.Set("cron", schedule)

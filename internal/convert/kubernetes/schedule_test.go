@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 )
 
@@ -33,10 +32,5 @@ func TestSchedules(t *testing.T) {
 		if got != want {
 			t.Errorf("%q: got %q, want %q", schedule, got, want)
 		}
-	}
-
-	_, err := Convert(Input{Files: []Source{{"app.yaml", []byte(cronJobAt("@every 1h"))}}, Level: 5})
-	if err == nil || !strings.Contains(err.Error(), "level 6") {
-		t.Errorf("at level 5: %v", err)
 	}
 }

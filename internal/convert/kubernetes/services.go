@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/convert/hclgen"
-	"github.com/drover-io/drover/state"
 )
 
 // serviceBlock is one port of a Service in one workload.
@@ -136,12 +135,8 @@ func (c *converter) writeService(s *serviceBlock, b *hclgen.Body) {
 	b.SetNonEmpty("sticky", s.spec.SessionAffinity == "ClientIP")
 	b.SetNonEmpty("tags", s.tags)
 
-	if c.hasPodBlock() {
-		s.writeSelector(b.OptionalBlock("selector"))
-		s.writeSRVNames(b.OptionalBlock("meta"))
-	} else if s.spec.isHeadless() {
-		b.OptionalBlock("meta").SetNonEmpty(state.MetaPortName, string(s.port.Name))
-	}
+	s.writeSelector(b.OptionalBlock("selector"))
+	s.writeSRVNames(b.OptionalBlock("meta"))
 	if s.ingress != nil {
 		b.Block("ingress").Append(s.ingress)
 	}

@@ -81,13 +81,13 @@ func (s *labelSelector) indexesOf(w *workload) (indexes []int, mentioned bool) {
 func (p podSet) isWhole(w *workload) bool { return w.count <= 1 && p.has(0) }
 
 // widen reports whether a partial selection can stand for its workload, and then keeps that from being scaled.
-func (c *converter) widen(at position, w *workload, pods podSet, until string) bool {
+func (c *converter) widen(at position, w *workload, pods podSet) bool {
 	if !pods.isWhole(w) || w.stateful == nil {
 		return false
 	}
 
 	w.fixedBy = at.object
-	c.note(at, "would also select further pods, so "+w.String()+" cannot be scaled"+until)
+	c.note(at, "would also select further pods, so "+w.String()+" cannot be scaled")
 	return true
 }
 
@@ -103,17 +103,10 @@ func (w *workload) writeScaling(group *hclgen.Body) {
 	}
 }
 
-const untilUpgraded = ", until you apply it to a cluster of feature level 6"
-
 // serviceIndex returns the index of the only pod that a Service selects, or nil if it selects all of them.
 func (c *converter) serviceIndex(s *serviceSpec, w *workload) *int {
-	switch pods := c.podsOf(w, s.selector()); {
-	case !pods.isPartial():
-	case c.hasPodBlock():
+	if pods := c.podsOf(w, s.selector()); pods.isPartial() {
 		return &pods.exceptions[0]
-	case !c.widen(s.field("selector"), w, pods, untilUpgraded):
-		c.fail(s.field("selector"), "selecting one pod of "+w.String()+" requires feature level 6",
-			"finish `drover upgrade`, or "+s.object.skipHint())
 	}
 	return nil
 }
@@ -155,11 +148,8 @@ func (c *converter) clientsIn(w *workload, s *labelSelector) (all []client) {
 	switch {
 	case pods.isEmpty():
 		return nil
-	case !pods.isPartial(), !c.hasPodBlock() && c.widen(s.position, w, pods, untilUpgraded):
+	case !pods.isPartial():
 		return []client{{w, allPods, s}}
-	case !c.hasPodBlock():
-		c.note(s.position, "admits no pod of "+w.String()+untilUpgraded)
-		return nil
 	case !pods.most:
 		for _, index := range pods.exceptions {
 			all = append(all, client{w, index, s})

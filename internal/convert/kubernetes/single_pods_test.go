@@ -40,34 +40,30 @@ func TestSelectorsForSinglePods(t *testing.T) {
 	admitted := func(index int) string { return fmt.Sprintf(`allow_from = ["db-%d-%08x"`, index, checksum("db")) }
 
 	for _, tt := range []struct {
-		replicas, level int
-		objects, want   string
+		replicas      int
+		objects, want string
 	}{
-		{1, 0, service(first, ""), "selector { index = 0 }"},
-		{3, 0, service("apps.kubernetes.io/pod-index: '7'", ""), "selector { index = 7 }"},
-		{1, 0, service("batch.kubernetes.io/job-completion-index: '1'", ""), "selector { index = 1 }"},
-		{1, 0, service(podNameLabel+": db-00", ""), "selects no workload"},
-		{1, 0, service(first+", apps.kubernetes.io/pod-index: '1'", ""), "selects no workload"},
-		{1, 0, service("app: db, v: a", "targetPort: sql"), `selector { labels = { v = "a" } port = "sql" }`},
-		{1, 0, service("app: db", "name: a, protocol: UDP"), `srv_names = "_a._udp"`},
-		{2, 0, service(first, "protocol: UDP"), "cannot be limited to one pod"},
-		{1, 0, service(first, "protocol: UDP"), fixed},
-		{1, 0, service(first, "protocol: UDP") + autoscaler, "must not have a second pod"},
-		{1, 5, service(first, ""), fixed},
-		{1, 5, policy("a", job, "matchLabels: {"+first+"}"), fixed},
-		{2, 5, service(first, ""), "requires feature level 6"},
+		{1, service(first, ""), "selector { index = 0 }"},
+		{3, service("apps.kubernetes.io/pod-index: '7'", ""), "selector { index = 7 }"},
+		{1, service("batch.kubernetes.io/job-completion-index: '1'", ""), "selector { index = 1 }"},
+		{1, service(podNameLabel+": db-00", ""), "selects no workload"},
+		{1, service(first+", apps.kubernetes.io/pod-index: '1'", ""), "selects no workload"},
+		{1, service("app: db, v: a", "targetPort: sql"), `selector { labels = { v = "a" } port = "sql" }`},
+		{1, service("app: db", "name: a, protocol: UDP"), `srv_names = "_a._udp"`},
+		{2, service(first, "protocol: UDP"), "cannot be limited to one pod"},
+		{1, service(first, "protocol: UDP"), fixed},
+		{1, service(first, "protocol: UDP") + autoscaler, "must not have a second pod"},
 
-		{1, 0, policy("a", job, "matchLabels: {"+first+"}"), admitted(0) + "]"},
-		{2, 0, policy("a", job, notFirst), admitted(1) + `, "work-pods"]`},
-		{2, 0, service(first, "") + policy("a", job, "matchLabels: {app: db}"), `allow_from = ["db-pods"]`},
-		{2, 5, policy("a", job, "matchLabels: {"+first+"}"), `allow_from = ["none"]`},
-		{1, 0, policy("a", first, ""), "also selects the pods that scaling adds"},
-		{2, 0, policy("a", first, ""), "they all share one policy"},
-		{1, 0, policy("a", first, "") + policy("b", "app: db", notFirst), "they all share one policy"},
-		{5, 0, budget("a", first) + budget("b", "app: db"), "a drain moves one allocation"},
+		{1, policy("a", job, "matchLabels: {"+first+"}"), admitted(0) + "]"},
+		{2, policy("a", job, notFirst), admitted(1) + `, "work-pods"]`},
+		{2, service(first, "") + policy("a", job, "matchLabels: {app: db}"), `allow_from = ["db-pods"]`},
+		{1, policy("a", first, ""), "also selects the pods that scaling adds"},
+		{2, policy("a", first, ""), "they all share one policy"},
+		{1, policy("a", first, "") + policy("b", "app: db", notFirst), "they all share one policy"},
+		{5, budget("a", first) + budget("b", "app: db"), "a drain moves one allocation"},
 	} {
 		text := fmt.Sprintf(workloads, tt.replicas) + tt.objects
-		got := output(Convert(Input{Files: []Source{{"app.yaml", []byte(text)}}, Level: tt.level}))
+		got := output(Convert(Input{Files: []Source{{"app.yaml", []byte(text)}}}))
 
 		if !strings.Contains(strings.Join(strings.Fields(got), " "), tt.want) || strings.Contains(got, "migrate {") {
 			t.Errorf("%+v:\n%s", tt, got)

@@ -26,8 +26,7 @@ func (c *converter) writeUpdate(w *workload, b *hclgen.Body) {
 	c.writeUpdateDeadlines(w, b)
 }
 
-// writeUpdateDeadlines writes when a slow rollout is reported. Without a pod block it is also rolled back then, so the
-// deadlines leave time for the slowest start.
+// writeUpdateDeadlines writes when a slow rollout is reported.
 func (c *converter) writeUpdateDeadlines(w *workload, b *hclgen.Body) {
 	const defaultHealthy, defaultProgress = 5 * time.Minute, 10 * time.Minute
 	progress := cmp.Or(seconds(w.progressDeadline), defaultProgress)
@@ -37,11 +36,9 @@ func (c *converter) writeUpdateDeadlines(w *workload, b *hclgen.Body) {
 		progress = max(progress, healthy+time.Minute)
 	}
 
-	switch {
-	case !c.hasPodBlock():
-	case w.kind != "Deployment":
+	if w.kind != "Deployment" {
 		progress = 0
-	default:
+	} else {
 		progress = max(cmp.Or(seconds(w.progressDeadline), defaultProgress), seconds(w.minReady+2))
 		healthy = min(max(healthy, seconds(w.minReady+1)), progress-time.Second)
 	}
@@ -51,7 +48,7 @@ func (c *converter) writeUpdateDeadlines(w *workload, b *hclgen.Body) {
 
 // noteStuckRollouts says, once for all workloads, what differs while a rollout cannot finish.
 func (c *converter) noteStuckRollouts() {
-	if c.hasPodBlock() && slices.ContainsFunc(c.workloads, (*workload).rollsOut) {
+	if slices.ContainsFunc(c.workloads, (*workload).rollsOut) {
 		c.notes.Add("rollouts", "while one is stuck, a drain waits until its deadline, and a lost pod keeps its old "+
 			"template unless the new one may have changed its data")
 	}

@@ -42,10 +42,6 @@ func Complete(j, stored *state.Job) (warnings []string) {
 	}
 
 	g := &j.TaskGroups[0]
-	if g.Pod == nil && stored.Group(j.ID).Pod != nil {
-		keepPodSettings(j, stored)
-	}
-
 	declared := g.Count
 	if declared != 1 && (g.Scaling == nil || declared != g.Scaling.Min) {
 		j.Origin.KeepCount = false
@@ -56,36 +52,6 @@ func Complete(j, stored *state.Job) (warnings []string) {
 	}
 	return []string{fmt.Sprintf("job %q keeps its count of %d, because its last known manifest sets no replicas; "+
 		"to change it, use `drover job scale`", j.ID, j.TaskGroups[0].Count)}
-}
-
-// keepPodSettings adds what the converter writes only with a pod block, if Snapshot.KeepPods will restore that block.
-func keepPodSettings(j, stored *state.Job) {
-	g, before := &j.TaskGroups[0], stored.Group(j.ID)
-	if !g.IsFromKubernetes() || stored.PodChecksum(before) != j.PodChecksum(g) {
-		return
-	}
-
-	if j.Origin.Kind != "Deployment" {
-		g.Update.ProgressDeadline = before.Update.ProgressDeadline
-	}
-
-	for i := range g.Services {
-		s := &g.Services[i]
-		k := slices.IndexFunc(before.Services, func(old state.Service) bool {
-			return old.Name == s.Name && old.PortLabel == s.PortLabel && old.Listen == s.Listen
-		})
-		if k < 0 {
-			continue
-		}
-
-		old := &before.Services[k]
-		if old.Selector != nil && (old.Selector.Index == nil || g.Count <= 1) { // they select a pod only if it is alone
-			s.Selector = old.Selector
-		}
-		if len(s.Meta) == 0 || s.Meta[state.MetaPortName] == old.Meta[state.MetaPortName] {
-			s.Meta = old.Meta
-		}
-	}
 }
 
 // RevertWarnings describes what reverting a converted job to spec opens. Either job may be nil.
@@ -145,7 +111,7 @@ func CheckUndescribed(a Apply) (Result, *Refusal) {
 	c.refusal.Remedies = []string{
 		include,
 		"If the change is intended, write job files with `drover convert`, and apply those with `drover apply`",
-		"You can also upgrade `drover`, or send the Manifests field to the API",
+		"You can also send the Manifests field to the API",
 	}
 	return c.result, c.verdict()
 }
@@ -190,7 +156,7 @@ func (j *job) withoutNewServices() *job {
 	return &out
 }
 
-// keepSelectedPods restores the services by which other jobs admit some pods of a job. Older converters omit them.
+// keepSelectedPods restores the services by which other jobs admit some pods of a job. A partial input omits them.
 func (c *checker) keepSelectedPods(j *job) {
 	g := &j.TaskGroups[0]
 	for _, s := range j.stored.TaskGroups[0].Services {

@@ -55,7 +55,6 @@ func TestChooseRestoreOfAUnit(t *testing.T) {
 		"refused": {
 			"lacks one":  saved(1, "wal"),
 			"one failed": saved(1, "data!", "wal"),
-			"level 5":    st.All(both, func(c *st.Cluster) { c.Level = 5 }),
 			"other namespace": st.All(both, st.Row(&state.VolumeOwner{Name: "data", Key: "data", Namespace: "shop",
 				SharedWith: []string{"default"}})),
 		},

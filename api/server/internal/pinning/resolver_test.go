@@ -234,7 +234,6 @@ func TestPendingLogin(t *testing.T) {
 		"other user":      {func(s *submission) { s.cluster.Add(storedLogin("bob")) }, false},
 		"other registry":  {func(s *submission) { s.Logins[0].Host = "quay.io" }, false},
 		"other namespace": {func(s *submission) { s.Logins[0].Namespace = "other" }, false},
-		"level 5":         {func(s *submission) { s.cluster.Level = 5 }, false},
 	} {
 		s := newSubmission(t)
 		login := api.RegistryCredentials{Username: "ci", Password: "pending"}

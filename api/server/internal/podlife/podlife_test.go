@@ -66,19 +66,17 @@ func TestKeep(t *testing.T) {
 	}
 }
 
-func TestRevertOfAPrunedJobDependsOnTheLevel(t *testing.T) {
-	for level, want := range map[int]int{5: 1, 6: 0} {
-		c := converted(t, "", "app:1", "a")
-		c.Level, c.Job.Stop = level, true
+func TestRevertSkipsAPrunedJob(t *testing.T) {
+	c := converted(t, "", "app:1", "a")
+	c.Job.Stop = true
 
-		all := []state.StackJob{{ID: c.Job.ID}}
-		jobs, notes, err := SplitRevert(c.Snapshot(), c.Job.Namespace, all, true)
-		if err != nil || len(jobs) != want || len(notes) != 1 {
-			t.Errorf("level %d: got %v, %q and %v", level, jobs, notes, err)
-		}
-		if _, _, err := SplitRevert(c.Snapshot(), c.Job.Namespace, all, false); (err != nil) != (want == 0) {
-			t.Errorf("level %d, older client: got %v", level, err)
-		}
+	all := []state.StackJob{{ID: c.Job.ID}}
+	jobs, notes, err := SplitRevert(c.Snapshot(), c.Job.Namespace, all, true)
+	if err != nil || len(jobs) != 0 || len(notes) != 1 {
+		t.Errorf("got %v, %q and %v", jobs, notes, err)
+	}
+	if _, _, err := SplitRevert(c.Snapshot(), c.Job.Namespace, all, false); err == nil {
+		t.Error("a job was skipped without SkipJobs")
 	}
 }
 

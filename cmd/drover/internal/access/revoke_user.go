@@ -19,10 +19,6 @@ func revokeUser(
 	revoke func(context.Context, string, api.WriteOptions) (*api.RevokedUser, error),
 ) error {
 	revoked, err := revoke(ctx, name, api.WriteOptions{})
-	if cli.IsUpgradePending(err) {
-		return errors.New("nothing was revoked, because removing a user in one step requires an upgraded cluster\n" +
-			"  Revoke the invitations with `drover invite revoke`, and then each token with `drover acl token delete`")
-	}
 	if err == nil || cli.IsNotFound(err) {
 		defer warnOfAccessElsewhere(ctx, a, name)
 		defer warnOfIssuers(ctx, a, c, name)

@@ -18,7 +18,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/uiproxy"
-	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/ui"
 )
 
@@ -155,25 +154,13 @@ func loginLink(ctx context.Context, a *cli.App, c *api.Client, self *api.ACLSelf
 	if !errors.Is(err, api.ErrForbidden) && !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrInvalid) {
 		return login, err
 	}
-	switch {
-	// below feature level 4, only root on a server can log in with a link
-	case self.Management && self.AccessorID == "":
-		agent, err := c.AgentSelf(ctx)
-		if err != nil {
-			return nil, err
-		}
-		t, err := c.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "root@" + agent.Name, Type: state.TokenOneTime,
-			ExpirationTTL: state.LoginLinkTTL})
-		if err != nil {
-			return nil, err
-		}
-		return &api.LoginLink{OneTimeSecretID: t.SecretID}, nil
-	case self.AccessorID == "" && errors.Is(err, api.ErrForbidden):
+
+	if self.AccessorID == "" && errors.Is(err, api.ErrForbidden) {
 		fmt.Fprintln(a.Err, "Warning: you have no token, so this link does not log you in. "+
 			"Use sudo on a server, set DROVER_TOKEN, or run `drover login`.")
-	default:
+	} else {
 		fmt.Fprintln(a.Err, "Warning: this link does not log you in; paste a token into the login page. Login links "+
-			"require all servers at feature level 4, and a token that is not a web UI session.")
+			"require a token that is not a web UI session.")
 	}
 	return &api.LoginLink{}, nil
 }
@@ -201,12 +188,6 @@ func browserURL(ctx context.Context, a *cli.App, c *api.Client, public string) (
 		return public, nil
 	}
 	ui, err := c.UIConfig(ctx)
-	if err == nil && ui.Address == "" { // an agent at feature level 3
-		var self *api.AgentSelf
-		if self, err = c.AgentSelf(ctx); err == nil {
-			ui.Address = self.HTTPAddr
-		}
-	}
 	if addr, parseErr := netip.ParseAddrPort(ui.Address); ui.HTTPS && (parseErr != nil || !addr.Addr().IsLoopback()) {
 		return "https://" + ui.Address, err
 	}

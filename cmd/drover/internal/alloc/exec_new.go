@@ -43,10 +43,7 @@ func startContainer(ctx context.Context, a *cli.App, c *api.Client, o execOption
 
 	resp, err := c.StartExecJob(ctx, job.ID, &api.ExecJobRequest{Group: o.group, Task: o.task},
 		api.WriteOptions{Namespace: job.Namespace})
-	var refusal *api.Error // an older agent takes the path for the ID of a job
-	if cli.IsUpgradePending(err) || errors.As(err, &refusal) && refusal.Code == api.CodeMethod {
-		return nil, errors.New("--new needs feature level 6\n  Upgrade the cluster with `drover upgrade`")
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 

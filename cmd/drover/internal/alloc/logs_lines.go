@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -84,7 +82,7 @@ func (p *LinePrinter) followJob(current []api.AllocListItem, after uint64) {
 
 	ending := func(x api.AllocListItem) bool { return IsTerminal(x) || x.DesiredStatus != state.DesiredRun }
 	if !slices.ContainsFunc(current, ending) {
-		p.Request.Allocs = nil // they are the default, with which older servers follow the job too
+		p.Request.Allocs = nil // they are the default
 	}
 }
 
@@ -99,10 +97,6 @@ func (p *LinePrinter) Printed() bool { return len(p.offsets) > 0 }
 // Run prints the logs until they end. In follow mode it reconnects after a lost connection and resumes where it
 // stopped.
 func (p *LinePrinter) Run(ctx context.Context, c *api.Client) error {
-	if p.timestamps {
-		p.warnOfOldServer(ctx, c)
-	}
-
 	req := p.Request
 	for start := time.Now(); ; {
 		err := c.JobLogs(ctx, &req, p.receive)
@@ -110,9 +104,6 @@ func (p *LinePrinter) Run(ctx context.Context, c *api.Client) error {
 		switch {
 		case req.Follow && ctx.Err() != nil:
 			return nil // an interrupt is the normal way to stop following
-		case req.After > 0 && errors.Is(err, api.ErrInvalid): // agents below feature level 6 reject the parameter
-			req.After = 0
-			continue
 		case err == nil, !req.Follow, p.heardAt.IsZero(), !cli.IsTemporary(err):
 			return err
 		case p.retryTimeout > 0 && time.Since(p.heardAt) > p.retryTimeout:
@@ -125,21 +116,6 @@ func (p *LinePrinter) Run(ctx context.Context, c *api.Client) error {
 		p.replaying, p.resumedAt = true, p.newest
 		if pause.For(ctx, cli.RetryInterval) != nil {
 			return nil
-		}
-	}
-}
-
-// warnOfOldServer warns if a server is too old to mark approximate times.
-func (p *LinePrinter) warnOfOldServer(ctx context.Context, c *api.Client) {
-	all, err := c.AgentMembers(ctx)
-	if err != nil {
-		return // reading logs does not require the permission to list agents
-	}
-
-	for _, m := range all.Members {
-		if m.Server && m.Status == api.MemberAlive && m.Level < feature.LogTimes {
-			fmt.Fprintf(p.merger.app.Err, "Warning: times may be approximate until server %s is upgraded\n", m.Name)
-			return
 		}
 	}
 }

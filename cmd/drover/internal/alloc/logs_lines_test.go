@@ -1,11 +1,8 @@
 package alloc
 
 import (
-	"encoding/json"
 	"errors"
 	"io"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -103,30 +100,6 @@ func TestCurrentAllocs(t *testing.T) {
 	}
 }
 
-func TestTimestampsWarnOfOldServer(t *testing.T) {
-	const warning = "Warning: times may be approximate until server a is upgraded\n"
-	for level, want := range map[int]string{4: warning, 5: ""} {
-		members := []api.Member{{Name: "a", Server: true, Status: api.MemberAlive, Level: level}}
-		agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == "/v1/agent/members" {
-				_ = json.NewEncoder(w).Encode(api.MembersResponse{Members: members})
-			}
-		}))
-		defer agent.Close()
-		c, err := api.New(api.Config{Addr: agent.URL})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-
-		var out strings.Builder
-		p := (&LogOptions{timestamps: true}).LinePrinter(&cli.App{Out: &out, Err: &out}, "default", "web")
-		if err := p.Run(t.Context(), c); err != nil || out.String() != want {
-			t.Errorf("level %d: printed %q, %v; want %q", level, out.String(), err, want)
-		}
-	}
-}
-
 func TestUnfinishedLines(t *testing.T) {
 	var out strings.Builder
 	o, long := &LogOptions{timestamps: true}, strings.Repeat("x", MaxLogLine)
@@ -174,28 +147,5 @@ func TestEmptyLineInJSON(t *testing.T) {
 	p := (&LogOptions{json: true}).LinePrinter(&cli.App{Out: &out, Err: &out}, "default", "web")
 	if err := p.print(api.LogLine{Alloc: "a"}); err != nil || !strings.Contains(out.String(), `"Line":""`) {
 		t.Errorf("printed %q, %v", out.String(), err)
-	}
-}
-
-func TestFollowOnOldServer(t *testing.T) {
-	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("changed_after") {
-			w.WriteHeader(http.StatusBadRequest)
-			_ = json.NewEncoder(w).Encode(api.NewError(api.CodeInvalid, "", "no such parameter"))
-			return
-		}
-		_ = json.NewEncoder(w).Encode(api.LogLine{Alloc: "a", Line: "hello"})
-	}))
-	defer agent.Close()
-	c, err := api.New(api.Config{Addr: agent.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-
-	p := (&LogOptions{follow: true}).LinePrinter(&cli.App{Out: io.Discard, Err: io.Discard}, "default", "web")
-	p.followJob(nil, 1)
-	if err := p.Run(t.Context(), c); err != nil || !p.Printed() {
-		t.Errorf("printed: %t, %v", p.Printed(), err)
 	}
 }

@@ -14,23 +14,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// reportsReadiness reports whether the server included the readiness of an allocation. Older servers do not.
-func reportsReadiness(x api.AllocListItem) bool { return x.Ready || x.NotReady != "" }
-
-// IsReady reports whether the server considers an allocation ready.
-func IsReady(x api.AllocListItem) bool {
-	return x.Ready || !reportsReadiness(x) && IsHealthy(x)
-}
-
-// IsHealthy reports whether the server considers an allocation healthy.
-func IsHealthy(x api.AllocListItem) bool {
-	if reportsReadiness(x) {
-		return x.Healthy
-	}
-	return x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning &&
-		(x.Health == state.HealthUnsaid || x.Health == state.HealthHealthy)
-}
-
 // notReady returns the allocations that should be ready but are not, excluding terminal allocations, and batch
 // allocations unless they wait for a variable or a volume.
 func notReady(allocs []api.AllocListItem) []api.AllocListItem {

@@ -83,10 +83,3 @@ func TestIncompleteResultsFail(t *testing.T) {
 		}
 	}
 }
-
-func TestOldAgent(t *testing.T) {
-	_, err := run(t, "status", respond(http.StatusNotFound, api.Error{Code: api.CodeNoRoute}))
-	if err == nil || !strings.Contains(err.Error(), "a version without off-site backups") {
-		t.Errorf("got %v", err)
-	}
-}

@@ -1,9 +1,6 @@
 package backup
 
 import (
-	"context"
-	"errors"
-
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
@@ -12,7 +9,7 @@ import (
 
 func newCancel(a *cli.App) *cobra.Command {
 	done := func(*api.BackupStatus) string { return "Canceled the running operation." }
-	return withChange(a, cancelBackup, done, &cobra.Command{
+	return withChange(a, (*api.Client).CancelBackup, done, &cobra.Command{
 		Use:   "cancel",
 		Short: "Cancel the running backup",
 		Long: `Cancel the running backup, verification or pruning. Earlier backups are not affected.
@@ -21,13 +18,4 @@ nothing is running.`,
 		Example:    "  drover backup cancel",
 		SuggestFor: []string{"abort", "kill"},
 	})
-}
-
-func cancelBackup(c *api.Client, ctx context.Context) (*api.BackupStatus, error) {
-	status, err := c.CancelBackup(ctx)
-	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) {
-		return nil, api.NewError(api.CodeConflict, "upgrade the agents, or use `drover backup disable`",
-			"this agent or the leader runs a version that cannot cancel backups")
-	}
-	return status, err
 }

@@ -220,7 +220,7 @@ func Prune(ctx context.Context, a *cli.App, c *api.Client, job *api.JobRegisterR
 		}
 	}
 
-	if err != nil && !cli.IsUpgradePending(err) {
+	if err != nil {
 		fmt.Fprintf(a.Err, "Warning: earlier builds were not removed: %v\n", err)
 	}
 }

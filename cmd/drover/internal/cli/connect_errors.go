@@ -7,10 +7,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/trust"
 )
@@ -51,13 +49,6 @@ func missingPortHint(addr string) string {
 	port := ports.HTTP
 	return fmt.Sprintf("the address has no port, and agents use %d by default: try %s://%s:%d",
 		port, u.Scheme, u.Host, port)
-}
-
-// fromOlderAgent reports whether the agent rejected a request because of an unknown path or field.
-func fromOlderAgent(e *api.Error) bool {
-	c := cause.OfRejection(e.Cause, e.Message)
-	newField := c == cause.UnknownField && e.Next == "" // a misspelled field comes with a suggestion
-	return c == cause.UnknownPath || newField
 }
 
 // certificateError returns the message of the x509 error in err, without details of mismatched signatures. For other

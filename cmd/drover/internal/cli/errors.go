@@ -52,8 +52,6 @@ func errorHint(a *App, e *api.Error, err error) string {
 		return "this agent does not use TLS: use http:// instead of https://"
 	case e.Code == api.CodeUnreachable && a.Target.URL != "" && strings.Contains(e.Message, a.Target.URL):
 		return cmp.Or(missingPortHint(a.Target.URL), a.Target.Hint)
-	case fromOlderAgent(e) && (a.Cmd == nil || a.Cmd.CommandPath() != "drover operator api"):
-		return "the agent probably runs an older version that lacks this feature: upgrade the agent"
 	case e.Code == api.CodeUnknownOutcome:
 		return "check whether the change was applied before you retry"
 	case e.Code == api.CodeNotFound && a.CurrentNamespace() != "" && a.CurrentNamespace() != api.AllNamespaces &&

@@ -26,8 +26,7 @@ const (
 // ErrAgentSlow indicates that a local agent exists but does not respond.
 var ErrAgentSlow = errors.New("the local agent")
 
-// startingPrefix returns the prefix of the socket names of agents that are still starting. Older commands ignore these
-// sockets.
+// startingPrefix returns the prefix of the socket names of agents that are still starting.
 func (a *App) startingPrefix() string {
 	return strings.TrimSuffix(a.AnnouncePrefix, "/") + "-starting/"
 }

@@ -29,12 +29,8 @@ func newServer(t *testing.T, cluster string, fail func(http.ResponseWriter)) *se
 		switch {
 		case r.URL.Path == "/v1/status/access" && r.Header.Get(api.TokenHeader) != "":
 			t.Error("a probe carries the token")
-		case r.URL.Path == "/v1/status/access" && cluster == "":
-			respondWithError(api.CodeNoRoute)(w)
 		case r.URL.Path == "/v1/status/access":
 			_ = json.NewEncoder(w).Encode(api.AccessInfo{ClusterID: cluster})
-		case r.URL.Path == "/v1/status/leader":
-			_, _ = io.WriteString(w, `"10.0.0.1:4647"`)
 		default:
 			s.mu.Lock()
 			s.requests = append(s.requests, r.Header.Get(api.HeaderRequestID))
@@ -121,14 +117,6 @@ func TestLearnedAddressOfAnotherCluster(t *testing.T) {
 	c := newClient(t, Config{Given: []string{dead.URL}, Learned: []string{foreign.URL, own.URL}, ClusterID: "c"})
 	if _, err := c.Keys(t.Context()); err != nil || len(foreign.seen()) > 0 || len(own.seen()) != 1 {
 		t.Errorf("%v; the other cluster got %d requests", err, len(foreign.seen()))
-	}
-}
-
-func TestOlderServerVersion(t *testing.T) {
-	dead, old := newServer(t, "", nil), newServer(t, "", nil)
-	dead.Close()
-	if _, err := newClient(t, Config{Given: []string{dead.URL, old.URL}}).Keys(t.Context()); err != nil {
-		t.Error(err)
 	}
 }
 

@@ -222,9 +222,6 @@ func (t *Transport) probe(parent context.Context, addr string, timeout time.Dura
 	if !ok {
 		r.info = nil
 	}
-	if err == nil && header.Get(api.HeaderError) == api.CodeNoRoute { // older versions lack this route
-		header, ok, err = t.get(ctx, addr+"/v1/status/leader", new(string))
-	}
 	r.err = err
 	if err == nil {
 		r.err = t.checkCluster(addr, r.info)

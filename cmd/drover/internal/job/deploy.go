@@ -17,7 +17,6 @@ import (
 	"github.com/drover-io/drover/internal/convert/buildinfo"
 	"github.com/drover-io/drover/internal/convert/deploy"
 	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -202,12 +201,9 @@ func (o *deployOptions) warnOfSharedService(
 	}
 }
 
-// clusterLevel returns the cluster's feature level, or 0 if its servers are too old to tell.
+// clusterLevel returns the cluster's feature level.
 func clusterLevel(ctx context.Context, c *api.Client) (int, error) {
 	info, err := c.AccessInfo(ctx)
-	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) {
-		return 0, nil
-	}
 	if err != nil {
 		return 0, err
 	}
@@ -239,8 +235,8 @@ func (o *deployOptions) readJob(ctx context.Context, c *api.Client) (index uint6
 	return view.JobModifyIndex, err
 }
 
-// sourceOf returns the stored file of a job, or nil. Below feature level 5, an automatic rollback does not copy the
-// file, so it is taken from an earlier version that differs only in its counts.
+// sourceOf returns the stored file of a job, or nil. A stored rollback may lack the file, which is then taken from an
+// earlier version that differs only in its counts.
 func sourceOf(ctx context.Context, c *api.Client, view *api.JobView, history []*state.Job) (*state.Submission, error) {
 	q := api.QueryOptions{Namespace: view.Namespace}
 	versions := []*state.Job{view.Job}
@@ -312,7 +308,7 @@ func (o *deployOptions) register(
 			suggest.Command("deploy --name "+o.Name+" --volume-replicas 1", o.Namespace))
 	}
 
-	if g := result.Job.Group(result.Group); o.Level >= feature.FailFast && g.RollsOut() {
+	if g := result.Job.Group(result.Group); g.RollsOut() {
 		o.monitor.FailFast = g.Update.FailFast
 	}
 	err = o.monitor.Monitor(ctx, a, c, resp, started)

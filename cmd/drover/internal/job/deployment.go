@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/cmd/drover/internal/legacy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -72,10 +71,6 @@ type judgedDeployment struct {
 
 func withVerdict(d api.DeploymentView) judgedDeployment {
 	v := d.Verdict
-	if v.Code == "" {
-		v = legacy.DeploymentVerdict(&d)
-	}
-
 	d.Verdict = state.DeploymentVerdict{}
 	return judgedDeployment{d, v}
 }

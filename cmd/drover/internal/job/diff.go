@@ -7,29 +7,12 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/jobchange"
-	"github.com/drover-io/drover/state"
 )
-
-// settingsOf returns the changes as the servers describe them or, for older ones, by the paths of their fields.
-func settingsOf(described []jobchange.Change, diff []state.DiffLine) []jobchange.Change {
-	if len(described) > 0 {
-		return described
-	}
-
-	for _, d := range diff {
-		c := jobchange.Change{Kind: jobchange.KindOther, Setting: d.Path, Old: d.Old, New: d.New}
-		if strings.HasSuffix(d.Path, ".config.image") {
-			c.Kind = jobchange.KindImage
-		}
-		described = append(described, c)
-	}
-	return described
-}
 
 // WritePlanned prints the settings that a plan for the parsed files changes.
 func (f *FileOptions) WritePlanned(w io.Writer, indent string, plan *api.JobPlanResponse) {
 	if plan.JobModifyIndex > 0 {
-		writeChanges(w, indent, f.hideSensitive(settingsOf(plan.Settings, plan.Diff)))
+		writeChanges(w, indent, f.hideSensitive(plan.Settings))
 	}
 }
 

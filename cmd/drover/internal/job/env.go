@@ -2,7 +2,6 @@ package job
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -12,9 +11,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
-
-var errNoEnvRoutes = errors.New("the cluster is too old to list or change single values of an env file\n" +
-	"  Upgrade its servers, or deploy the whole file")
 
 func newJobEnv(a *cli.App) *cobra.Command {
 	return cli.SuggestFor(cli.NewGroupCommand("env", "List and change the values of a job's env file",
@@ -34,9 +30,7 @@ func newEnvList(a *cli.App) *cobra.Command {
 				return err
 			}
 			all, _, err := c.EnvFileValues(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
-			if cli.IsUpgradePending(err) {
-				return errNoEnvRoutes
-			} else if err != nil {
+			if err != nil {
 				return err
 			}
 
@@ -80,9 +74,7 @@ A value of @file is read from that file, and - from standard input.`,
 			}
 
 			resp, err := c.ChangeEnvFile(ctx, job.ID, change, api.WriteOptions{Namespace: job.Namespace})
-			if cli.IsUpgradePending(err) {
-				return errNoEnvRoutes
-			} else if err != nil {
+			if err != nil {
 				return err
 			}
 			for _, w := range resp.Warnings {

@@ -85,7 +85,7 @@ func historyOf(resp *api.JobVersionsResponse, diffs bool) []jobVersion {
 			entry.Settings = resp.Settings[i]
 		}
 		if diffs && i < len(resp.Diffs) {
-			entry.Diff, entry.Settings = resp.Diffs[i], settingsOf(entry.Settings, resp.Diffs[i])
+			entry.Diff = resp.Diffs[i]
 		}
 		out = append(out, entry)
 	}

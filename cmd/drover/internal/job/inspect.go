@@ -50,7 +50,7 @@ func NewInspectCommand(a *cli.App) *cobra.Command {
 			if !s.MachineReadable() {
 				s.JSON = true
 			}
-			job.Cause = "" // older versions reject a job file that has this field
+			job.Cause = "" // it is not part of a job file
 			return s.PrintNamed(a.Out, job, job.ID, nil)
 		}),
 		ValidArgsFunction: a.CompleteJobs,

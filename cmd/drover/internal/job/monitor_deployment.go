@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/cause"
@@ -75,7 +73,7 @@ func (m *versionMonitor) detectAutoRevert(ctx context.Context) bool {
 	for _, d := range all {
 		if d.JobVersion == m.version && d.Status == state.RolloutFailed {
 			m.printExplanation()
-			m.revertReason = cmp.Or(m.failReason, d.StatusDescription)
+			m.revertReason = d.StatusDescription
 			_ = m.printf("Version %d failed: %s\n", m.version, m.abbreviate(m.revertReason))
 			m.writeCrashOutput(ctx)
 			_ = m.printf("Registered version %d: %s.\n", m.job.Version, m.job.Reason)
@@ -104,7 +102,7 @@ func hasCrashed(t state.TaskState) bool { return t.Failed || t.Restarts > 0 }
 func (m *versionMonitor) finishFailedDeployment(ctx context.Context, v state.Verdict) error {
 	if m.revertReason == "" {
 		m.printExplanation()
-		reason := m.abbreviate(cmp.Or(m.failReason, v.Reason))
+		reason := m.abbreviate(v.Reason)
 		if err := m.printf("Version %d failed after %.1f s: %s\n", m.version, m.elapsed(), reason); err != nil {
 			return err
 		}
@@ -150,7 +148,7 @@ func (m *versionMonitor) describeHealthy() string {
 func (m *versionMonitor) healthyByVersion() (healthy map[uint64]int, total int) {
 	healthy = map[uint64]int{}
 	for _, x := range m.allocs {
-		if alloc.IsHealthy(x) && !x.Canary {
+		if x.Healthy && !x.Canary {
 			v := x.JobVersion
 			if len(m.condition.Serving) == 1 {
 				v = m.condition.Serving[0]

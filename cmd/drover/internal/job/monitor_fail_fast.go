@@ -171,7 +171,6 @@ func (m *versionMonitor) giveUp(ctx context.Context, reason string) error {
 		case err != nil:
 			return fmt.Errorf("%s; cannot fail the deployment, which continues: %w", reason, err)
 		case !r.Fresh, verdict.MayRevertPastStop(m.job):
-			m.failReason = reason
 			return nil
 		}
 	}
@@ -197,10 +196,6 @@ func (m *versionMonitor) failDeployment(ctx context.Context, reason string) erro
 		return api.ErrConflict
 	}
 
-	w := api.WriteOptions{Namespace: m.namespace}
-	_, err = m.client.FailDeploymentWithReason(ctx, all[i].ID, reason, w)
-	if errors.Is(err, api.ErrInvalid) { // agents below feature level 5 reject the reason
-		_, err = m.client.FailDeployment(ctx, all[i].ID, w)
-	}
+	_, err = m.client.FailDeploymentWithReason(ctx, all[i].ID, reason, api.WriteOptions{Namespace: m.namespace})
 	return err
 }

@@ -2,7 +2,6 @@ package job
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,14 +15,6 @@ import (
 // stableAfter is how long an allocation must run before it counts as running. Most mistakes in a job file make a task
 // exit immediately.
 const stableAfter = time.Second
-
-// serverVerdict returns the verdict as of the last poll.
-func (m *versionMonitor) serverVerdict(ctx context.Context) state.Verdict {
-	if m.legacy != nil {
-		return m.legacy.Verdict(ctx, m.versions, verdict.Query{Goal: m.goal, FailFast: m.failFast})
-	}
-	return *m.verdict
-}
 
 // applyTimers adds to a verdict what only a watcher can measure: for how long it has seen each allocation running, or
 // not ready. It changes nothing once all allocations have settled, unless one has missed its healthy_deadline.

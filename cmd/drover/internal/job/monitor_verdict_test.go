@@ -19,7 +19,7 @@ import (
 )
 
 // serve returns a client of a server whose responses depend on the last element of the path.
-// Without a response, it rejects the request as an older server does.
+// Without a response, it rejects the request.
 func serve(t *testing.T, respond func(name string) any) *api.Client {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -27,7 +27,7 @@ func serve(t *testing.T, respond func(name string) any) *api.Client {
 		body := respond(path.Base(r.URL.Path))
 		if body == nil {
 			w.WriteHeader(http.StatusBadRequest)
-			body = api.NewError(api.CodeInvalid, "", `GET /v1/job/{id} has no parameter "goal"`)
+			body = api.NewError(api.CodeInvalid, "", "unexpected request")
 		}
 		_ = json.NewEncoder(w).Encode(body)
 	}))

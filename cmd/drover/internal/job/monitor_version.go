@@ -31,7 +31,7 @@ type versionMonitor struct {
 	revertReason   string                // why the original version failed, if it was reverted
 	waitReason     string                // the dependency wait that was last reported
 	pruned         []state.JobKey        // see MonitorOptions.Pruned
-	condition      state.JobCondition    // at the outcome; older servers have none
+	condition      state.JobCondition    // at the outcome
 	createIndex    uint64                // of the job, whose versions start again if it is purged
 
 	final    state.Verdict // that ended the monitoring
@@ -42,7 +42,6 @@ type versionMonitor struct {
 
 	explanation *state.Explanation   // of the allocations that are unplaced
 	faultSince  map[string]time.Time // when each current fault was first seen
-	failReason  string               // why this monitor failed the deployment; older servers do not store it
 }
 
 // run prints progress until the version reaches an outcome.
@@ -98,7 +97,7 @@ func (m *versionMonitor) run(ctx context.Context) error {
 // followVerdict prints the verdict of the last poll. Unless monitoring is done, it returns how soon to poll again even
 // if nothing changes.
 func (m *versionMonitor) followVerdict(ctx context.Context) (done bool, wait time.Duration, err error) {
-	v := m.serverVerdict(ctx)
+	v := *m.verdict
 	m.printPreparation()
 	if v.Code == state.VerdictCannotStart {
 		return false, stableAfter, m.handleCannotStart(ctx, v)
@@ -152,8 +151,6 @@ func (m *versionMonitor) pollInterval(t state.VerdictCounts) time.Duration {
 		return stableAfter / 4
 	case verdict.NeedsTargets(m.job), t.Outdated+t.Retained > 0, m.preparation != nil:
 		return stableAfter // the set of nodes and preparations can change without a change to the job
-	case state.RunsToEnd(m.job.Type) && t.Failed > 0:
-		return stableAfter // package legacy may have failed to read whether they are rescheduled
 	}
 	return 0
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/jobchange"
 	"github.com/drover-io/drover/state"
 )
@@ -67,10 +66,6 @@ func (p *PinOptions) Pin(
 	ctx context.Context, a *cli.App, c *api.Client, req *api.JobPinRequest,
 ) ([][]api.ImagePin, error) {
 	req.Pin = p.Mode()
-	if err := checkKeepSupported(ctx, c, req.Pin); err != nil {
-		return nil, err
-	}
-
 	var tags []api.ImageQuestion
 	for _, job := range req.Jobs {
 		tags = append(tags, api.ImageQuestions(selectedTasks(req, job))...)
@@ -87,9 +82,6 @@ func (p *PinOptions) Pin(
 	}
 
 	resp, err := c.PinJobs(ctx, req)
-	if cli.IsUpgradePending(err) {
-		resp, err = pinOnOlderServers(ctx, c, req)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -101,20 +93,6 @@ func (p *PinOptions) Pin(
 		api.ApplyPins(job, resp.Pins[i])
 	}
 	return resp.Pins, nil
-}
-
-// checkKeepSupported returns an error if the mode is api.PinKeep, and a server may not know it.
-func checkKeepSupported(ctx context.Context, c *api.Client, mode string) error {
-	if mode != api.PinKeep {
-		return nil
-	}
-
-	info, err := c.AccessInfo(ctx)
-	if cli.IsUpgradePending(err) || (err == nil && info.Level < feature.StackSources) {
-		return fmt.Errorf("--pin=keep needs a cluster at level %d\n  Finish the upgrade of the servers, or start one "+
-			"with `drover upgrade`", feature.StackSources)
-	}
-	return err
 }
 
 // namesDigest reports whether a task of a job has an image with a digest.
@@ -144,30 +122,6 @@ func selectedTasks(req *api.JobPinRequest, job *state.Job) *state.Job {
 	return (&deploy.JobGenerateResponse{Job: job, Group: req.Group, Task: req.Task}).ChangedTask()
 }
 
-// pinOnOlderServers pins with the route of servers that resolve only single tags.
-func pinOnOlderServers(ctx context.Context, c *api.Client, req *api.JobPinRequest) (*api.JobPinResponse, error) {
-	out := &api.JobPinResponse{}
-	for _, job := range req.Jobs {
-		job = selectedTasks(req, job)
-		answers, err := c.ResolveImagesIn(ctx, job.Namespace, api.ImageQuestions(job))
-		if err != nil {
-			return nil, err
-		}
-
-		for _, x := range answers {
-			switch {
-			case x.Digest != "":
-			case req.Pin == api.PinRequired:
-				return nil, fmt.Errorf("cannot resolve the digest of image %s: %s", x.Image, x.Error)
-			default:
-				out.Warnings = append(out.Warnings, fmt.Sprintf("image %s is not pinned: %s", x.Image, x.Error))
-			}
-		}
-		out.Pins = append(out.Pins, api.PinAnswers(job, answers))
-	}
-	return out, nil
-}
-
 // register pins the job's images and registers the job.
 func (p *PinOptions) register(
 	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest,
@@ -177,19 +131,9 @@ func (p *PinOptions) register(
 		return nil, err
 	}
 	req.Pin = mode
-	resp, err := submit(ctx, c, req)
+	resp, err := c.RegisterJob(ctx, req, api.WriteOptions{Namespace: req.Job.Namespace})
 	if err == nil {
 		resp.Pins = append(pins, resp.Pins...)
-	}
-	return resp, err
-}
-
-// submit registers a job. If the server rejects the job's source text, submit retries without it.
-func submit(ctx context.Context, c *api.Client, req *api.JobRegisterRequest) (*api.JobRegisterResponse, error) {
-	resp, err := c.RegisterJob(ctx, req, api.WriteOptions{Namespace: req.Job.Namespace})
-	if cli.IsSubmissionRejected(err) {
-		req.Submission = nil
-		resp, err = c.RegisterJob(ctx, req, api.WriteOptions{Namespace: req.Job.Namespace})
 	}
 	return resp, err
 }

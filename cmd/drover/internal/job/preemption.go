@@ -10,9 +10,6 @@ import (
 
 // FormatPreemption returns the list of job types that may preempt other allocations.
 func FormatPreemption(c *state.PreemptionConfig) string {
-	if c == nil { // older servers do not report the setting
-		return "-"
-	}
 	var types []string
 	for _, t := range []string{state.JobTypeSystem, state.JobTypeSysBatch, state.JobTypeService, state.JobTypeBatch} {
 		if c.Allows(t) {

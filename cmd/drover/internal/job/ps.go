@@ -70,7 +70,7 @@ func formatReady(x api.AllocListItem) string {
 		return "-"
 	case x.ClientStatus == state.ClientUnknown:
 		return "unknown"
-	case alloc.IsReady(x):
+	case x.Ready:
 		return "yes"
 	}
 	return "no"

@@ -102,10 +102,10 @@ func (o *runOptions) deployInOrder(
 // changes nothing, unless its deployment has failed.
 func (r *regionRollout) deploy(ctx, waitCtx context.Context, o *runOptions) error {
 	started := time.Now()
-	resp, err := submit(ctx, r.client, &api.JobRegisterRequest{
+	resp, err := r.client.RegisterJob(ctx, &api.JobRegisterRequest{
 		Job: r.job, EnforceIndex: true, JobModifyIndex: r.JobModifyIndex, Pin: r.pinMode,
 		PreserveCounts: o.preserve.counts, Submission: o.file.Submission,
-	})
+	}, api.WriteOptions{Namespace: r.job.Namespace})
 	if err == nil {
 		resp.Pins = r.Pins
 		resp, err = o.rerunIfForced(ctx, r.client, resp)

@@ -132,8 +132,7 @@ type Restarter struct {
 	spec    *state.Job // nil until allocations are selected
 	started time.Time
 
-	selected      []api.AllocListItem
-	retriesFailed bool // see canRetry
+	selected []api.AllocListItem
 }
 
 func (r *Restarter) logf(format string, args ...any) {
@@ -269,20 +268,10 @@ func (r *Restarter) request(ctx context.Context, x api.AllocListItem) error {
 	w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: r.noShutdownDelay}
 	if r.reschedule {
 		_, err := r.Client.RescheduleAllocation(ctx, x.ID, w)
-		if errors.Is(err, api.ErrInvalid) && cause.LacksPreparation(err.Error()) {
-			r.logf("%s  %s  the agent runs an older version; stopping without preparing the replacement",
-				humanize.ShortID(x.ID, r.verbose), x.Name)
-			_, err = r.Client.StopAllocation(ctx, x.ID, w)
-		}
 		return err
 	}
 	for _, task := range r.tasksOf(x) {
 		_, err := r.Client.QueueRestart(ctx, x.ID, task, min(r.timeout, api.MaxRestartQueue), w)
-		if errors.Is(err, api.ErrInvalid) && cause.LacksRestartOptions(err.Error()) {
-			r.logf("%s  %s  the agent runs an older version; restarting without the disruption budget",
-				humanize.ShortID(x.ID, r.verbose), x.Name)
-			_, err = r.Client.RestartAllocation(ctx, x.ID, task, api.WriteOptions{Namespace: x.Namespace})
-		}
 		if err != nil {
 			return err
 		}
@@ -333,7 +322,7 @@ func (r *Restarter) hasStarted(x api.AllocListItem) (bool, error) {
 	case x.ClientStatus == state.ClientComplete:
 		return hasExited(r.spec, x), nil
 	}
-	return ready && alloc.IsHealthy(x) && !r.spec.AwaitsCompletion(x.TaskGroup), nil
+	return ready && x.Healthy && !r.spec.AwaitsCompletion(x.TaskGroup), nil
 }
 
 // whyNotReady describes an allocation that is not ready, preferably by the fault of a task.

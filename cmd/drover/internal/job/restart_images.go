@@ -2,12 +2,10 @@ package job
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/imageshare"
 )
 
@@ -22,14 +20,6 @@ func (r *Restarter) deployNewest(
 
 	req := &api.JobPullRequest{Groups: r.groups, Tasks: r.tasks}
 	resp, err := r.Client.PullJob(ctx, r.Job.ID, req, api.WriteOptions{Namespace: r.Job.Namespace})
-
-	// An older agent reads the end of the path as a part of the job's ID, and so refuses the method.
-	refusal, _ := errors.AsType[*api.Error](err)
-	if cli.IsUpgradePending(err) || (refusal != nil && refusal.Code == api.CodeMethod) {
-		fmt.Fprintln(r.app.Err, "Warning: the servers run an older version, so the tasks keep their pinned images; "+
-			"to deploy a newer build, submit the job again")
-		return allocs, false, nil
-	}
 	if err != nil {
 		return nil, false, err
 	}

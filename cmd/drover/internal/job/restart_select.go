@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
 )
@@ -23,9 +21,6 @@ func (r *Restarter) selectAllocs(ctx context.Context) ([]api.AllocListItem, erro
 		return nil, err
 	}
 	r.spec = view.Job
-	if r.retriesFailed, err = r.canRetry(ctx, all); err != nil {
-		return nil, err
-	}
 
 	depth := map[string]int{}
 	for _, g := range r.spec.TaskGroups {
@@ -41,7 +36,8 @@ func (r *Restarter) selectAllocs(ctx context.Context) ([]api.AllocListItem, erro
 		selected := len(r.groups) == 0 || slices.Contains(r.groups, x.TaskGroup)
 
 		// A canary or a replacement that has failed is retried too, although another allocation fills its slot.
-		awaited := holdsSlot[x.ID] || (r.retriesFailed && hasFailed(x) && x.JobVersion == r.spec.Version)
+		isRetried := !state.RunsToEnd(r.spec.Type) && hasFailed(x) && x.JobVersion == r.spec.Version
+		awaited := holdsSlot[x.ID] || isRetried
 		return !selected || (!running && !(awaited && r.startsAgain(x)))
 	})
 	out = r.withNamedTasks(out)
@@ -64,19 +60,6 @@ func (r *Restarter) selectAllocs(ctx context.Context) ([]api.AllocListItem, erro
 // hasFailed reports whether an allocation has failed and has not been replaced.
 func hasFailed(x api.AllocListItem) bool {
 	return x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientFailed
-}
-
-// canRetry reports whether the job has failed allocations that the cluster replaces on request.
-func (r *Restarter) canRetry(ctx context.Context, all []api.AllocListItem) (bool, error) {
-	if state.RunsToEnd(r.spec.Type) || !slices.ContainsFunc(all, hasFailed) {
-		return false, nil
-	}
-
-	info, err := r.Client.AccessInfo(ctx)
-	if cli.IsNotFound(err) { // an older server
-		return false, nil
-	}
-	return err == nil && info.Level >= feature.RetryNow, err
 }
 
 // withNamedTasks omits the allocations that have none of the named tasks. If none has one, it returns them all, so that
@@ -122,5 +105,5 @@ func (r *Restarter) startsAgain(x api.AllocListItem) bool {
 	case x.ClientStatus == state.ClientComplete:
 		return hasExited(r.spec, x) && len(r.groups) > 0
 	}
-	return x.ClientStatus == state.ClientFailed && (r.retriesFailed || hasExited(r.spec, x))
+	return x.ClientStatus == state.ClientFailed && (!state.RunsToEnd(r.spec.Type) || hasExited(r.spec, x))
 }

@@ -39,9 +39,7 @@ func (r *DataRevert) Run(ctx context.Context, a *cli.App, c *api.Client,
 	f *MonitorOptions) (*api.ApplyResponse, error) {
 	w := api.WriteOptions{Namespace: r.Namespace}
 	plan, err := r.Send(ctx, r.Name, api.DataRevertRequest{Version: r.Version, DryRun: true}, w)
-	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) {
-		return nil, errors.New("the servers are too old for --data\n  Upgrade them with `drover upgrade`")
-	} else if errors.Is(err, api.ErrUnknownOutcome) { // a dry run writes nothing
+	if errors.Is(err, api.ErrUnknownOutcome) { // a dry run writes nothing
 		return nil, errors.New("the leader or a volume's node did not respond, and nothing was reverted\n  See " +
 			"`drover node status`")
 	} else if err != nil {

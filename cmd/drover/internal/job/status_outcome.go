@@ -40,9 +40,9 @@ func (st jobStatus) outcomeFields() (pairs []string) {
 	}
 	ready, canaries := map[string]bool{}, 0
 	for _, x := range st.Allocations {
-		if alloc.IsReady(x) && x.Canary {
+		if x.Ready && x.Canary {
 			canaries++
-		} else if alloc.IsReady(x) {
+		} else if x.Ready {
 			ready[x.Name] = true // an allocation and its replacement count once
 		}
 	}

@@ -26,7 +26,7 @@ const (
 // jobURLs is like readURLs, but prints an error as a warning, because it says nothing about the job.
 func jobURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job, allocs []api.AllocListItem) []string {
 	urls, err := readURLs(ctx, r, c, job, allocs)
-	if err != nil && !cli.IsNotFound(err) { // agents at feature level 2 have no services
+	if err != nil && !cli.IsNotFound(err) { // the job may have been deleted meanwhile
 		fmt.Fprintln(r.App.Err, "Warning: cannot read the job's URLs:", err)
 	}
 	if len(urls) == 0 {

@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/state"
@@ -68,12 +67,7 @@ Exit codes:
 			watcher := newJobWatcher(a, c, job.Namespace, job.ID)
 			watcher.goal, watcher.deadline = verdict.Goal(goal), watcher.started.Add(timeout)
 			monitor := versionMonitor{jobWatcher: watcher, versions: map[uint64]*state.Job{}}
-			w := &waiter{versionMonitor: monitor}
-			if goal == "healthy" {
-				level, _ := clusterLevel(ctx, c) // an unknown level counts as an old one
-				w.mayBeAccepted = level < feature.AcceptRollback
-			}
-			return w.wait(ctx)
+			return (&waiter{monitor}).wait(ctx)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
@@ -86,9 +80,6 @@ Exit codes:
 // waiter waits until a job reaches a state.
 type waiter struct {
 	versionMonitor
-	// mayBeAccepted is set while the job has a rollback from before the command, in a cluster that does not record
-	// whether a user has submitted the restored version since.
-	mayBeAccepted bool
 }
 
 func (w *waiter) wait(ctx context.Context) error {
@@ -102,12 +93,11 @@ func (w *waiter) wait(ctx context.Context) error {
 			return w.fail(ctx, err)
 		}
 		w.version = w.job.Version
-		w.mayBeAccepted = w.mayBeAccepted && w.job.AutoReverted()
 		if err := w.loadVersions(ctx, allocs); err != nil {
 			return w.fail(ctx, err)
 		}
 
-		v := w.serverVerdict(ctx)
+		v := *w.verdict
 		if reason := w.unattainable(v); reason != "" {
 			w.clearProgress()
 			return fmt.Errorf("job %q cannot become %s: %s", w.id, w.goal, reason)
@@ -181,7 +171,7 @@ func (w *waiter) unattainable(v state.Verdict) string {
 		return "the job is stopped; start it with " + w.command("start")
 	case v.Code == state.VerdictFailed:
 		return "it has " + cli.OneLine(v.Reason) + "; see " + w.command("status")
-	case w.goal == "healthy" && !w.mayBeAccepted && w.job.AutoReverted():
+	case w.goal == "healthy" && w.job.AutoReverted():
 		return "its last deployment failed and was rolled back; see " + w.command("status")
 	}
 	return ""

@@ -17,9 +17,4 @@ func TestWaitForHealthyFailsAfterARollback(t *testing.T) {
 	if w.unattainable(healthy) == "" {
 		t.Error("the rollback of the awaited version counts as success")
 	}
-
-	w.mayBeAccepted = true
-	if w.unattainable(healthy) != "" {
-		t.Error("in an older cluster, the job is not healthy after an earlier rollback")
-	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/cmd/drover/internal/legacy"
 	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/pause"
@@ -45,7 +44,6 @@ type jobWatcher struct {
 	preparation     *state.Preparation
 	allocs          []api.AllocListItem
 	verdict         *state.Verdict // on the version of job
-	legacy          *legacy.Job    // set instead of verdict if the server has none
 	lastIndex       uint64
 	readAt          time.Time
 	summaryOnly     bool
@@ -137,34 +135,24 @@ func (w *jobWatcher) read(ctx context.Context) error {
 		return err
 	}
 
-	var old *legacy.Job
-	switch {
-	case v != nil && outdates(job.Job, v, verdictIndex):
+	if v != nil && outdates(job.Job, v, verdictIndex) {
 		w.lastIndex = 0
 		return w.read(ctx)
-	case v == nil && w.goal != "":
-		if old, err = legacy.ReadJob(ctx, w.client, job, allocs); err != nil {
-			return err
-		}
 	}
 
 	w.job, w.preparation = job.Job, job.JobSummary.Condition.Preparation
-	w.allocs, w.verdict, w.legacy = allocs, v, old
+	w.allocs, w.verdict = allocs, v
 	w.lastIndex, w.readAt = cmp.Or(verdictIndex, allocsIndex), time.Now()
 	return nil
 }
 
-// readVerdict returns nil if the watcher needs no verdict or the server has none. Each poll asks again, because
-// servers can be upgraded meanwhile.
+// readVerdict returns nil if the watcher needs no verdict.
 func (w *jobWatcher) readVerdict(ctx context.Context, q api.QueryOptions) (v *state.Verdict, index uint64, err error) {
 	if w.goal == "" {
 		return nil, 0, nil
 	}
 
 	v, meta, err := w.client.JobVerdict(ctx, w.id, string(w.goal), w.failFast, q)
-	if legacy.LacksVerdicts(err) {
-		return nil, 0, nil
-	}
 	return v, meta.Index, err
 }
 

@@ -37,7 +37,6 @@ type applyOptions struct {
 	skip          []string
 	updateSecrets bool
 	converted     *kubernetes.Result // nil if the input has no manifests
-	oldLeader     bool               // see rejectsManifests
 
 	compose    composeOptions
 	build      buildOptions
@@ -48,7 +47,6 @@ type applyOptions struct {
 	storedProject *state.Job // nil if the project is new
 	pull          bool
 	projectInput  compose.Input
-	level         int               // of the cluster; 0 if it is unknown
 	versioned     []*versionedSet   // see planVersioned
 	copyNodes     map[string]string // see planCopies
 }

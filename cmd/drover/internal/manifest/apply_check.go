@@ -67,15 +67,11 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 		return err
 	}
 	resp, err := c.CheckApply(ctx, req)
-	switch {
-	case errors.Is(err, api.ErrNotFound):
-		list.unchecked = true
-	case err != nil:
+	if err != nil {
 		return err
-	default:
-		list.prerequisites = secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
-		files.reject(resp.Errors)
 	}
+	list.prerequisites = secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
+	files.reject(resp.Errors)
 	return o.checkPlan(ctx, a, c, files, req.Stops, list)
 }
 

@@ -114,7 +114,7 @@ func (o *applyOptions) loadFiles(ctx context.Context, a *cli.App) (*jobFiles, er
 		}
 		files.add(jobFile{path, job, o.file.Submission, len(o.file.Diagnostics)})
 	}
-	return files, o.loadManifests(ctx, a, in, files)
+	return files, o.loadManifests(a, in, files)
 }
 
 // parseFile returns the job that a file defines for the selected region.

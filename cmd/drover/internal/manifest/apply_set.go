@@ -30,8 +30,6 @@ type jobSet struct {
 	images    []imageChange
 	secrets   secretChanges
 	checklist checklist
-	stored    map[string]*state.Job // see readStored; only with an older leader
-	history   []state.StackVersion
 }
 
 // buildSet is like readSet, but also plans the Secrets and pins the jobs' images.
@@ -40,9 +38,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	if err != nil {
 		return nil, err
 	}
-	if err := o.checkOrigins(ctx, a, c, s); err != nil {
-		return nil, err
-	}
+	s.Manifests = o.manifestsOf(s)
 
 	if s.secrets, err = o.planSecrets(ctx, c); err != nil {
 		return nil, err
@@ -74,7 +70,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 			buildinfo.Write(files[i].submission, j, o.build.records)
 		}
 	}
-	return s, o.checkRepeats(ctx, c, s)
+	return s, nil
 }
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
@@ -96,7 +92,7 @@ func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, f
 		stack, _, err := c.Stack(ctx, o.stack, api.QueryOptions{Namespace: s.Namespace})
 		switch {
 		case err == nil:
-			s.StackModifyIndex, s.history = stack.ModifyIndex, stack.Versions
+			s.StackModifyIndex = stack.ModifyIndex
 		case !cli.IsNotFound(err):
 			return nil, err
 		}
@@ -248,7 +244,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	s.secrets.logIn(ctx, a, c) // a node may pull as soon as the jobs are registered
 
 	started := time.Now()
-	resp, err := s.submit(ctx, c)
+	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
 	if err != nil {
 		return s.abandon(ctx, c, err)
 	}
@@ -305,14 +301,6 @@ func (o *applyOptions) monitorOptions(pruned []state.JobKey) *job.MonitorOptions
 	return options
 }
 
-func (s *jobSet) submit(ctx context.Context, c *api.Client) (*api.ApplyResponse, error) {
-	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
-	if cli.IsUpgradePending(err) && s.Stack == "" && len(s.Variables) == 0 {
-		return applyEach(ctx, c, &s.ApplyRequest)
-	}
-	return resp, err
-}
-
 func printStopped(w io.Writer, jobs []state.JobKey) (err error) {
 	for _, j := range jobs {
 		_, err = fmt.Fprintf(w, "Stopping job %q.\n", j.ID)
@@ -330,25 +318,4 @@ func printAwaitingReplacement(ctx context.Context, w io.Writer, c *api.Client, p
 			fmt.Fprintf(w, "Job %q keeps running until %s can start.\n", k.ID, strings.Join(j.ReplacedBy, ", "))
 		}
 	}
-}
-
-// applyEach applies a set one job at a time, for clusters whose feature level does not support an atomic apply.
-func applyEach(ctx context.Context, c *api.Client, req *api.ApplyRequest) (*api.ApplyResponse, error) {
-	out := &api.ApplyResponse{}
-	for _, a := range req.Jobs {
-		resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
-			Job: a.Job, Pin: req.Pin, EnforceIndex: true, JobModifyIndex: a.JobModifyIndex,
-		}, api.WriteOptions{})
-		if err != nil {
-			return out, err
-		}
-		out.Jobs = append(out.Jobs, *resp)
-	}
-	for _, j := range req.Stops {
-		if _, err := c.StopJob(ctx, j.ID, false, api.WriteOptions{Namespace: j.Namespace}); err != nil {
-			return out, err
-		}
-		out.Stopped = append(out.Stopped, state.JobKey{Namespace: j.Namespace, ID: j.ID})
-	}
-	return out, nil
 }

@@ -108,7 +108,7 @@ func isProject(ctx context.Context, c *api.Client, namespace, id string, version
 
 		header, _, _ := strings.Cut(text.Source, "\n")
 		return strings.HasSuffix(header, " by `drover apply`.") ||
-			strings.Contains(text.Source, buildinfo.RunningComment), nil
+			strings.Contains(text.Source, buildinfo.ProjectMarker), nil
 	}
 	return false, nil
 }

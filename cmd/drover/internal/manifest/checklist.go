@@ -17,7 +17,6 @@ type checklist struct {
 	prerequisites []state.Prerequisite // sorted by kind
 	warned        int                  // number of valid files that have warnings
 	complete      bool                 // no error interrupted the checks
-	unchecked     bool                 // the servers are too old to list prerequisites
 }
 
 // write prints the checklist. Commands and configuration are on lines of their own, so that they can be copied.
@@ -26,7 +25,7 @@ func (l *checklist) write(w io.Writer) {
 	switch {
 	case n > 0:
 		fmt.Fprintf(w, "\nChecklist: %s to do before the jobs run.\n", humanize.Plural(n, "thing"))
-	case l.complete && !l.unchecked:
+	case l.complete:
 		fmt.Fprintln(w, "Checklist: the cluster has everything that the jobs need.")
 	}
 	if len(l.invalid) > 0 {
@@ -63,10 +62,6 @@ func (l *checklist) writeNotes(w io.Writer, configures, separate bool) {
 	if l.warned > 0 {
 		notes = append(notes, fmt.Sprintf("Also read the warnings above, about %s.", humanize.Plural(l.warned,
 			"job file")))
-	}
-	if l.unchecked {
-		notes = append(notes, "Variables, volumes and settings were not checked, because the servers run an older "+
-			"version.")
 	}
 	if len(notes) > 0 && separate {
 		fmt.Fprintln(w)

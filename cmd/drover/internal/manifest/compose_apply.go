@@ -12,8 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/health/verdict"
+	"github.com/drover-io/drover/internal/convert/buildinfo"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
@@ -95,9 +94,22 @@ func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, err
 	}
 
 	job.Namespace = selectedNamespace(a)
-	records := recordOfRunning(in.Running) + recordOfOptional(r) + recordOfNotes(r)
+	records := buildinfo.ProjectMarker + "\n" + recordOfOptional(r) + recordOfNotes(r)
 	source := &state.Submission{Source: string(r.Job) + records, Format: state.FormatHCL}
 	return jobFile{path: name, job: job, submission: source}, nil
+}
+
+// storedRecord returns the words that follow a comment in the stored job's source, if that can be read and has it.
+func (o *applyOptions) storedRecord(ctx context.Context, c *api.Client, comment string) (words []string, found bool) {
+	j := o.storedProject
+	text, _, err := c.JobSubmission(ctx, j.ID, j.Version, api.QueryOptions{Namespace: j.Namespace})
+	if err != nil {
+		return nil, false
+	}
+
+	_, record, found := strings.Cut(text.Source, comment)
+	line, _, _ := strings.Cut(record, "\n")
+	return strings.Fields(line), found
 }
 
 // compareProject compares the project with its stored job. It finds the services that would stop, and chooses the stack
@@ -111,20 +123,6 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 	c, err := a.Client()
 	if err != nil {
 		return err
-	}
-	// Older servers would list the job's unknown fields. If this request fails, the next one reports why.
-	info, err := c.AccessInfo(ctx)
-	if err == nil {
-		o.level = info.Level
-	}
-	if err == nil && info.Level < feature.Docker {
-		return fmt.Errorf("nothing was applied because Compose projects need a cluster at level %d\n  Finish the "+
-			"upgrade of the servers, or start one with `drover upgrade`", feature.Docker)
-	}
-
-	if err == nil && info.Level < feature.Releases && verdict.UsesExtension(j) {
-		return fmt.Errorf("nothing was applied because x-drover needs a cluster at level %d\n  Finish the upgrade "+
-			"of the servers, or start one with `drover upgrade`", feature.Releases)
 	}
 
 	stored, _, err := c.Job(ctx, j.ID, api.QueryOptions{Namespace: j.Namespace})
@@ -181,11 +179,7 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 	if err := o.buildProject(ctx, a); err != nil {
 		return err
 	}
-	if err := o.spareRunning(ctx, a, c, files); err != nil {
-		return err
-	}
 
-	o.warnOfPostponed(a.Err)
 	o.warnOfMounts(a)
 	o.warnOfChangedSeeds(ctx, a, c, o.projectFile(files).submission)
 	return o.planVersioned(ctx, c, o.projectFile(files).submission)
@@ -206,9 +200,6 @@ func (o *applyOptions) adaptProject(ctx context.Context, a *cli.App, c *api.Clie
 	in := &o.projectInput
 	in.Copies = copiesOf(o.storedProject)
 	next := copiesOf(o.projectJob)
-	if o.awaitsUpgrade() {
-		in.Running = taskNames(o.projectJob.TaskGroups)
-	}
 
 	if slices.ContainsFunc(next, func(name string) bool { return !slices.Contains(in.Copies, name) }) {
 		in.KeepCopies = !mayFill(ctx, c, o.projectJob.Namespace)
@@ -216,32 +207,22 @@ func (o *applyOptions) adaptProject(ctx context.Context, a *cli.App, c *api.Clie
 	isDropped := func(name string) bool {
 		return !slices.ContainsFunc(next, func(other string) bool { return succeeds(other, name) })
 	}
-	if len(in.Running) == 0 && !in.KeepCopies && !slices.ContainsFunc(in.Copies, isDropped) {
+	if !in.KeepCopies && !slices.ContainsFunc(in.Copies, isDropped) {
 		return nil
 	}
 
-	r, f, err := o.convertAgain(ctx, a, in.Running)
+	r, err := compose.Convert(ctx, *in)
 	if err != nil {
 		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
 	}
+	r.Notes = o.project.Notes // those that were printed
+
+	f, err := parseProject(a, *in, r)
+	if err != nil {
+		return err
+	}
 	o.project, *o.projectJob, o.projectFile(files).submission = r, *f.job, f.submission
 	return nil
-}
-
-// convertAgain converts the project with the given compose.Input.Running.
-func (o *applyOptions) convertAgain(ctx context.Context, a *cli.App, running []string) (
-	*compose.Result, jobFile, error,
-) {
-	in := o.projectInput
-	in.Running = running
-	r, err := compose.Convert(ctx, in)
-	if err != nil {
-		return nil, jobFile{}, err
-	}
-
-	r.Notes = o.project.Notes // those that were printed
-	f, err := parseProject(a, in, r)
-	return r, f, err
 }
 
 // taskNames returns the sorted names of all tasks, which are those of the Compose services.

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 // unknownValue stands for a stored value that differs from the input. Items are text, so none has this value.
@@ -24,11 +23,11 @@ func compareWith(ctx context.Context, c *api.Client, namespace, path string, ite
 	return s, nil
 }
 
-// compare takes the place of read for a token that may not read a variable. It sets s.compared unless the servers are
-// too old, or refuse to compare a Secret.
+// compare takes the place of read for a token that may not read a variable. It sets s.compared unless the servers
+// refuse to compare a Secret.
 func (s *secretChange) compare(ctx context.Context, c *api.Client) error {
 	stored, err := c.CompareVariable(ctx, s.path, s.after, api.WriteOptions{Namespace: s.namespace})
-	if cli.IsUpgradePending(err) || (!s.compose && errors.Is(err, api.ErrForbidden)) {
+	if !s.compose && errors.Is(err, api.ErrForbidden) {
 		return s.read(ctx, c)
 	}
 	if err != nil {

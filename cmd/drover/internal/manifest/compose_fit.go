@@ -103,7 +103,7 @@ func unplacedGroups(plan *state.PlanView, stopsJobs bool) []state.GroupExplanati
 		return plan.Outcome.Unplaced
 	}
 
-	// An older server plans only the first step.
+	// An unchanged job has no outcome.
 	return unplacedAtFirst(plan, stopsJobs)
 }
 

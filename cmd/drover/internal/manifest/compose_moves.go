@@ -98,3 +98,13 @@ func warnOfStartFirst(w io.Writer, j *state.Job, plan *api.JobPlanResponse, allo
 		}
 	}
 }
+
+// restarts reports whether a plan changes a group, and keeps none of its allocations.
+func restarts(plan *api.JobPlanResponse, group string) bool {
+	changes := func(d state.DiffLine) bool { return strings.HasPrefix(d.Path, "group."+group+".") }
+	replaces := func(g state.GroupPlan) bool {
+		isDown := g.Place+g.Unplaced > 0 && g.Ignore+g.InPlace == 0
+		return g.TaskGroup == group && (g.Replace > 0 || isDown)
+	}
+	return slices.ContainsFunc(plan.Diff, changes) && slices.ContainsFunc(plan.Groups, replaces)
+}

@@ -1,18 +1,16 @@
 package manifest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/feature"
 )
 
 // loadManifests converts the manifests of an apply, and adds their jobs to files.
-func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs, files *jobFiles) error {
+func (o *applyOptions) loadManifests(a *cli.App, in *inputs, files *jobFiles) error {
 	if len(in.manifests) == 0 {
 		noSecrets := o.updateSecrets && o.project == nil
 		if len(o.skip) > 0 || noSecrets {
@@ -32,9 +30,7 @@ func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs
 		}
 	}
 
-	level, levelErr := clusterLevel(ctx, a) // mistakes in the manifests are reported even without a cluster
-	o.oldLeader = levelErr == nil && level < feature.Origins && rejectsManifests(ctx, a)
-	o.converted, err = in.convertManifests(a, sources, o.skip, level)
+	o.converted, err = in.convertManifests(a, sources, o.skip)
 	if err != nil {
 		return fmt.Errorf("nothing was applied because the manifests cannot be converted:\n%w", err)
 	}
@@ -48,24 +44,7 @@ func (o *applyOptions) loadManifests(ctx context.Context, a *cli.App, in *inputs
 		}
 		files.add(f)
 	}
-	return levelErr
-}
-
-// clusterLevel returns the level for kubernetes.Input.
-func clusterLevel(ctx context.Context, a *cli.App) (int, error) {
-	c, err := a.Client()
-	if err != nil {
-		return 0, err
-	}
-
-	info, err := c.AccessInfo(ctx)
-	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) {
-		return feature.Pods, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	return cmp.Or(info.Level, feature.Pods), nil // older servers omit it
+	return nil
 }
 
 // applyOnlySecrets applies manifests that contain no workloads.
@@ -126,14 +105,10 @@ func (o *applyOptions) planConverted(ctx context.Context, c *api.Client, s *jobS
 	}
 
 	resp, err := c.CheckApply(ctx, &s.ApplyRequest)
-	switch {
-	case errors.Is(err, api.ErrNotFound):
-		s.checklist.unchecked = true
-	case err != nil:
+	if err != nil {
 		return err
-	default:
-		s.checklist.prerequisites = s.secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
 	}
+	s.checklist.prerequisites = s.secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
 	return nil
 }
 

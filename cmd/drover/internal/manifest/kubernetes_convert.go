@@ -26,7 +26,7 @@ func (o *convertOptions) runManifests(a *cli.App, in *inputs) error {
 	if err != nil {
 		return err
 	}
-	r, err := in.convertManifests(a, files, o.skip, 0)
+	r, err := in.convertManifests(a, files, o.skip)
 	if err != nil {
 		return fmt.Errorf("nothing was written because the manifests cannot be converted:\n%w", err)
 	}

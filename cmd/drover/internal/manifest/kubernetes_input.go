@@ -258,17 +258,14 @@ func (in *inputs) size(path string) (int64, error) {
 }
 
 // convertManifests returns the job files for manifests. It is the only conversion of both `convert` and `apply`.
-func (in *inputs) convertManifests(a *cli.App, files []kubernetes.Source, skip []string, level int) (
-	*kubernetes.Result, error,
-) {
+func (in *inputs) convertManifests(a *cli.App, files []kubernetes.Source, skip []string) (*kubernetes.Result, error) {
 	namespace := selectedNamespace(a)
 	if namespace == api.AllNamespaces {
 		return nil, errors.New("a job must be in a single namespace; '*' is only valid for listing")
 	}
 
 	return kubernetes.Convert(kubernetes.Input{
-		Files: files, Namespace: namespace, Skip: skip, DefaultCaps: taskconfig.DefaultCaps(), Level: level,
-		Keys: in.keys,
+		Files: files, Namespace: namespace, Skip: skip, DefaultCaps: taskconfig.DefaultCaps(), Keys: in.keys,
 		Parse: func(j kubernetes.Job) (*state.Job, error) {
 			f, err := parseConverted(a, j)
 			return f.job, err

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/internal/cause"
@@ -117,7 +116,8 @@ func (s *secretChange) awaitRenewal(
 			}, nil
 		}
 		idle := !slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return g.Count > 0 })
-		if !slices.ContainsFunc(allocs, stale) && (idle || slices.ContainsFunc(allocs, alloc.IsHealthy)) {
+		healthy := func(x api.AllocListItem) bool { return x.Healthy }
+		if !slices.ContainsFunc(allocs, stale) && (idle || slices.ContainsFunc(allocs, healthy)) {
 			return nil, nil // no version follows a write that undoes a change before its deployment
 		}
 

@@ -56,10 +56,7 @@ interruption.`,
 
 func (o *deleteOptions) run(ctx context.Context, a *cli.App, c *api.Client, name string) error {
 	plan, err := c.DeleteStack(ctx, name, &api.StackDeleteRequest{DryRun: true, Volumes: o.volumes}, api.WriteOptions{})
-	if cli.IsUpgradePending(err) {
-		return fmt.Errorf("the servers are too old to delete stack %q\n  Upgrade them, or delete its jobs with "+
-			"`drover job delete`", name)
-	} else if err != nil {
+	if err != nil {
 		return fmt.Errorf("nothing was deleted: %w", err)
 	}
 

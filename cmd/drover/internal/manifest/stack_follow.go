@@ -3,7 +3,6 @@ package manifest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -51,7 +50,7 @@ replace the stored flags for apply, and -- alone removes them.`,
 			if err := o.buildRequest(a, cmd, args); err != nil {
 				return err
 			}
-			return explainOldServers(o.run(cmd.Context(), a, args[0]))
+			return o.run(cmd.Context(), a, args[0])
 		},
 		ValidArgsFunction: completeStacks(a),
 	}
@@ -172,13 +171,5 @@ func writeFollowed(w io.Writer, src *api.StackSourceView) error {
 		next = "The stack is paused. To resume it, run: " + suggest.Command("stack resume", src.Namespace, src.Name)
 	}
 	_, err := fmt.Fprintln(w, next)
-	return err
-}
-
-func explainOldServers(err error) error {
-	if cli.IsUpgradePending(err) {
-		return errors.New("the cluster is too old for stacks that follow Git\n  Finish upgrading all servers, and " +
-			"the agent that the command connects to")
-	}
 	return err
 }

@@ -61,9 +61,7 @@ func withStack(a *cli.App, needsSource bool, do stackAction) func(*cobra.Command
 // sourceCommand completes a command that acts on the Git source of a stack.
 func sourceCommand(a *cli.App, cmd *cobra.Command, do stackAction) *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction = cli.RangeArgs(1, 1), completeStacks(a)
-	cmd.RunE = withStack(a, true, func(ctx context.Context, c *api.Client, name string) error {
-		return explainOldServers(do(ctx, c, name))
-	})
+	cmd.RunE = withStack(a, true, do)
 	return cmd
 }
 

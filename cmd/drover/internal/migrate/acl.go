@@ -152,10 +152,7 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 }
 
 func (m *migration) planRole(ctx context.Context, o *object, r nomadRole) (func() error, error) {
-	want := &state.ACLRole{Name: r.Name, Description: r.Description}
-	if m.oldServer == "" {
-		want.NomadID = r.ID
-	}
+	want := &state.ACLRole{Name: r.Name, Description: r.Description, NomadID: r.ID}
 
 	var unusable error // a role must not grant more or less than in Nomad
 	for _, link := range r.Policies {

@@ -95,7 +95,7 @@ func (m *migration) checkDrover(ctx context.Context) error {
 		return err
 	}
 	m.region = agent.Region
-	return m.findOldServer(ctx)
+	return nil
 }
 
 // checkToken reports whether Nomad enforces ACLs. Nomad silently omits from its lists what a token may not read, so

@@ -29,10 +29,8 @@ type migration struct {
 
 	unwritten []state.Namespace // the namespaces that only --apply would write
 	attached  []state.ACLPolicy // likewise, the policies that are attached to jobs
-	noPreview bool              // the servers are too old for api.ApplyPreview
 
-	self      *api.ACLSelf // the caller in Drover
-	oldServer string       // see findOldServer
+	self *api.ACLSelf // the caller in Drover
 }
 
 type objectKey struct{ kind, namespace, name string }

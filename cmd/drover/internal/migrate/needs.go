@@ -101,22 +101,7 @@ func (m *migration) preview(ctx context.Context, jobs []api.ApplyJob,
 		}
 	}
 
-	if !m.noPreview {
-		res, err := m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: jobs, Preview: p})
-		if !errors.Is(err, api.ErrInvalid) {
-			return res, err
-		}
-	}
-
-	res, err := m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: jobs})
-	if err != nil {
-		return nil, err
-	}
-	m.noPreview = true
-	for _, j := range jobs {
-		m.jobObject(j.Job).note("the servers are too old to predict its placement or the limits of a new namespace")
-	}
-	return res, nil
+	return m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: jobs, Preview: p})
 }
 
 func (m *migration) jobObject(job *state.Job) *object {
@@ -126,7 +111,7 @@ func (m *migration) jobObject(job *state.Job) *object {
 // predictWrites marks the jobs that --apply would refuse because of a job that it imports before them.
 func (m *migration) predictWrites(ctx context.Context, jobs []api.ApplyJob) error {
 	res, err := m.preview(ctx, jobs, api.ApplyPreview{Stopped: true})
-	if err != nil || m.noPreview {
+	if err != nil {
 		return err
 	}
 

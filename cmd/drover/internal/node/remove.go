@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
@@ -36,8 +35,6 @@ type remover struct {
 
 	client *api.Client
 	plan   *api.RemovalPlan
-	// oldAgent is set if the machine's agent does not stop its tasks when it is removed.
-	oldAgent bool
 }
 
 func newNodeRemove(a *cli.App) *cobra.Command {
@@ -83,8 +80,6 @@ func (r *remover) run(ctx context.Context, name string) (err error) {
 	}
 	r.plan, err = r.client.PlanRemoval(ctx, name)
 	switch {
-	case errors.Is(err, &api.Error{Code: api.CodeNoRoute}):
-		return r.runOnOldServers(ctx, name)
 	case errors.Is(err, api.ErrNoLeader):
 		return fmt.Errorf("cannot remove %s: %s\n  Removing a node requires a quorum. Bring a server back or, if the "+
 			"quorum is lost permanently, run: drover operator recover", name, humanize.BriefError(err))
@@ -94,9 +89,7 @@ func (r *remover) run(ctx context.Context, name string) (err error) {
 		return r.plan.Refusal
 	}
 	repeated := r.plan.Removed
-	if repeated && !r.dryRun { // a removal below feature level 4 leaves the node listed
-		_, err = r.client.RemoveNode(ctx, r.plan.NodeID, api.WriteOptions{})
-	} else {
+	if !repeated || r.dryRun {
 		err = r.prepare(ctx)
 	}
 	if err != nil || r.dryRun {
@@ -111,13 +104,6 @@ func (r *remover) run(ctx context.Context, name string) (err error) {
 
 // prepare prints the plan, prompts for confirmation and drains the node.
 func (r *remover) prepare(ctx context.Context) error {
-	if r.plan.Client && !r.plan.Removed {
-		n, _, err := r.client.Node(ctx, r.plan.NodeID, api.QueryOptions{})
-		if err != nil {
-			return err
-		}
-		r.oldAgent = n.Node.Level < feature.NodeRemoval
-	}
 	steps, err := r.planDrain(ctx)
 	if err != nil {
 		return err
@@ -165,10 +151,9 @@ func (r *remover) remove(ctx context.Context) error {
 			if requested = err == nil; !requested && r.isPermanentError(ctx, err) {
 				return err
 			}
-		// below feature level 4, a removed server may leave no record
-		case status.Removed && status.Pending == "", cli.IsNotFound(err):
+		case status.Removed && status.Pending == "":
 			return nil
-		case errors.Is(err, api.ErrForbidden): // an agent at feature level 3 that has removed itself
+		case errors.Is(err, api.ErrForbidden): // the caller's token was revoked meanwhile
 			return err
 		case status.Removed && status.Pending != lastPending:
 			lastPending = status.Pending
@@ -207,34 +192,6 @@ func (r *remover) status(ctx context.Context) (api.RemovalStatus, error) {
 		return api.RemovalStatus{}, err
 	}
 	return plan.RemovalStatus, nil
-}
-
-// runOnOldServers removes a node from a cluster whose leader is too old to plan a removal. It behaves like that
-// version's command.
-func (r *remover) runOnOldServers(ctx context.Context, name string) error {
-	n, err := r.client.FindNode(ctx, name, api.QueryOptions{})
-	if err != nil {
-		return err
-	}
-	if r.dryRun {
-		return errors.New("--dry-run is not supported by the cluster's servers: upgrade them first")
-	}
-	fmt.Fprintln(r.Err, "The leader runs an older version: the node is removed without a drain.")
-	if !r.yes {
-		if err := r.Confirm(fmt.Sprintf("Remove %s permanently?", n.Name)); err != nil {
-			return err
-		}
-	}
-	result, err := r.client.RemoveNode(ctx, n.ID, api.WriteOptions{})
-	if err != nil {
-		return err
-	}
-	p := &api.RemovalPlan{
-		NodeID: n.ID, Name: n.Name, Server: result.Server, Client: true, Secure: true, Allocations: n.Allocs,
-		Variables: result.Variables, HiddenVariables: result.Hidden, RemovalStatus: api.RemovalStatus{Removed: true},
-		Logins: result.Logins, HiddenLogins: result.HiddenLogins,
-	}
-	return r.output.Print(r.Out, p, func(w io.Writer) error { return writeRemoved(w, p, false) })
 }
 
 // PrintRemoveHint suggests `node remove` from a command that performs only one step of a removal.

@@ -34,25 +34,12 @@ func (r *remover) writePlan(w io.Writer, steps []state.DrainStep) error {
 	if p.Secure {
 		lines = append(lines, "Its key is revoked, and the gossip key is rotated.")
 	}
-	lines = append(lines, r.agentLine())
+	lines = append(lines, "Its agent stops its tasks and exits, now or when it next reaches a server.")
 	lines = append(lines, volumeLines(p, r.shouldDrain())...)
 	_, err := fmt.Fprintf(w, "Removing %s (%s; %s, %s):\n  %s\n", p.Name, humanize.ShortID(p.NodeID, false), role,
 		status,
 		strings.Join(lines, "\n  "))
 	return err
-}
-
-// agentLine describes what the node's agent will do.
-func (r *remover) agentLine() string {
-	switch {
-	case !r.oldAgent:
-		return "Its agent stops its tasks and exits, now or when it next reaches a server."
-	case r.shouldDrain():
-		return "Its agent runs an older version and exits with an error. Run `drover uninstall` on the machine " +
-			"afterwards."
-	}
-	return "Warning: its agent runs an older version and does NOT stop its tasks, which keep running alongside their " +
-		"replacements. Power the machine off, or run `drover uninstall` on it."
 }
 
 func (r *remover) allocationLines(steps []state.DrainStep) []string {

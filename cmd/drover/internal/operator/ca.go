@@ -37,9 +37,6 @@ does not require a token.`,
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			info, err := c.AccessInfo(ctx)
 			switch {
-			case errors.Is(err, &api.Error{Code: api.CodeNoRoute}):
-				return errors.New("the agent runs an older version, which cannot print its CA certificate\n" +
-					"  Upgrade it, or use `drover login`")
 			case err != nil:
 				return err
 			case info.CACert == "":

@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -65,10 +64,7 @@ func backupCodeNote(ctx context.Context, c *api.Client, wait time.Duration) stri
 		"Keep both codes while `drover health` reports that the old one has not been replaced.\n"
 
 	status, _, err := c.BackupStatus(ctx, api.QueryOptions{})
-	refusal, refused := errors.AsType[*api.Error](err)
 	switch {
-	case refused && refusal.Code == api.CodeNoRoute: // a version without off-site backups
-		return ""
 	case err != nil:
 		return pending
 	case status.Disabled:

@@ -14,16 +14,11 @@ import (
 func Read(ctx context.Context, r *cli.Query, c *api.Client, namespace string, jobs ...string) (all api.JobProblems) {
 	for _, id := range jobs {
 		found, err := cli.FetchOne(ctx, r, api.QueryOptions{Namespace: namespace}, id, c.JobProblems)
-		if cli.IsUpgradePending(err) {
-			found, err = fromOverview(ctx, c, namespace, id)
-		}
 		if err != nil {
 			if ctx.Err() == nil && !cli.IsNotFound(err) {
 				fmt.Fprintf(r.App.Err, "Warning: cannot read the problems of job %q: %v\n", id, err)
 			}
-			if found == nil {
-				continue
-			}
+			continue
 		}
 
 		all.Problems = append(all.Problems, without(found.Problems, all.Problems)...)
@@ -35,52 +30,6 @@ func Read(ctx context.Context, r *cli.Query, c *api.Client, namespace string, jo
 	slices.Sort(all.Uncertified)
 	all.Uncertified = slices.Compact(all.Uncertified)
 	return all
-}
-
-// fromOverview returns the problems of a job and its certificates. An older server attributes no others.
-func fromOverview(ctx context.Context, c *api.Client, namespace, id string) (*api.JobProblems, error) {
-	o, err := c.StaleOverview(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	found, err := readCertificates(ctx, c, namespace, id, o.Now)
-	if cli.IsUpgradePending(err) {
-		err = nil // it orders no certificates
-	}
-
-	other := func(p state.Problem) bool {
-		if p.Subject.Type == "certificate" {
-			return !slices.Contains(found.Uncertified, p.Subject.ID)
-		}
-		return p.Subject.Type != "job" || p.Subject.Namespace != namespace || p.Subject.ID != id
-	}
-	found.Problems, found.Warnings = slices.DeleteFunc(o.Problems, other), slices.DeleteFunc(o.Warnings, other)
-	return &found, err
-}
-
-// readCertificates returns the hosts of a job's services for which an older server orders certificates.
-func readCertificates(ctx context.Context, c *api.Client, namespace, id string,
-	date int64) (found api.JobProblems, _ error) {
-	q := api.QueryOptions{Namespace: namespace, Stale: true}
-	certificates, _, err := api.All(ctx, c.Certificates, q)
-	for _, cert := range certificates {
-		if cert.NotAfter > date {
-			found.Certified = append(found.Certified, cert.Host)
-		}
-		if cert.NotAfter > date || cert.Service == "" {
-			continue
-		}
-
-		service, err := c.FindService(ctx, cert.Service, q)
-		if err != nil && !cli.IsNotFound(err) { // a configured wildcard has no service
-			return found, err
-		}
-		if slices.Contains(service.Jobs, id) {
-			found.Uncertified = append(found.Uncertified, cert.Host)
-		}
-	}
-	return found, err
 }
 
 func without(found, known []state.Problem) []state.Problem {

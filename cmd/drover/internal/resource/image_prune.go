@@ -65,7 +65,7 @@ func pruneImages(ctx context.Context, a *cli.App, c *api.Client, minAge time.Dur
 		if !dryRun {
 			verb = "Removed"
 			_, err := c.RemoveImage(ctx, img.Digest, false, api.WriteOptions{})
-			if err != nil && !errors.Is(err, api.ErrNotFound) { // below level 6, a removal includes all unnamed images
+			if err != nil && !errors.Is(err, api.ErrNotFound) { // someone else may have removed it
 				return err
 			}
 		}
@@ -77,7 +77,7 @@ func pruneImages(ctx context.Context, a *cli.App, c *api.Client, minAge time.Dur
 // suggestPrune mentions the unused images on stderr, so that scripts can still parse a table on stdout.
 func suggestPrune(ctx context.Context, a *cli.App, c *api.Client) {
 	unused, _, err := c.UnusedImages(ctx, api.QueryOptions{Stale: true})
-	if err != nil || len(unused) == 0 { // an older server cannot prune
+	if err != nil || len(unused) == 0 {
 		return
 	}
 

@@ -146,7 +146,7 @@ func (u *uploader) sendLayers(
 	switch {
 	case errors.Is(err, api.ErrForbidden), errors.Is(err, api.ErrTooLarge):
 		return nil, err
-	case err != nil || len(answer.Stored) == 0: // an older agent cannot answer
+	case err != nil || len(answer.Stored) == 0: // the upload reports a lasting error
 		return whole()
 	}
 

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -85,11 +84,11 @@ func TestUploadOmitsStoredLayers(t *testing.T) {
 		refuses  map[string]string
 		want     []int64
 	}{
-		"OCI layout":  {path: "blobs/sha256/" + hex, want: []int64{missing}},
-		"Docker 24":   {path: "0123/layer.tar", want: []int64{missing}},
-		"Podman":      {path: hex + ".tar", want: []int64{missing}},
-		"compressed":  {path: "l", compress: true, want: []int64{missing}},
-		"older agent": {path: "l", refuses: map[string]string{"question": api.CodeNoRoute}, want: []int64{whole}},
+		"OCI layout": {path: "blobs/sha256/" + hex, want: []int64{missing}},
+		"Docker 24":  {path: "0123/layer.tar", want: []int64{missing}},
+		"Podman":     {path: hex + ".tar", want: []int64{missing}},
+		"compressed": {path: "l", compress: true, want: []int64{missing}},
+		"no answer":  {path: "l", refuses: map[string]string{"question": api.CodeInternal}, want: []int64{whole}},
 		"vanished layer": {path: "l", refuses: map[string]string{"omitted": api.CodeConflict},
 			want: []int64{missing, whole}},
 		"share": {path: "l", refuses: map[string]string{"nameless": api.CodeForbidden},
@@ -178,27 +177,5 @@ func TestPipeDoesNotFillTheTemporaryDirectory(t *testing.T) {
 	kept, _ := f.Seek(0, io.SeekEnd)
 	if received != size || kept > 2*limit || !strings.Contains(fmt.Sprint(err), "too little room") {
 		t.Errorf("sent %d bytes and kept %d, got %v", received, kept, err)
-	}
-}
-
-func TestPruneSparesRecentImportsOnOlderServers(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var reply any = []state.Image{{Digest: "old"}, {Digest: "recent", CreatedAt: time.Now().UnixNano()}}
-		if r.URL.Query().Has("min_age") {
-			w.WriteHeader(http.StatusBadRequest)
-			reply = api.Error{Code: api.CodeInvalid}
-		}
-		_ = json.NewEncoder(w).Encode(reply)
-	}))
-	defer server.Close()
-	c, err := api.New(api.Config{Addr: server.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	var out strings.Builder
-	err = pruneImages(t.Context(), &cli.App{Out: &out}, c, time.Hour, true)
-	if err != nil || strings.Count(out.String(), "Would remove") != 1 {
-		t.Errorf("got %q and %v, want one image", &out, err)
 	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -124,10 +123,6 @@ func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, 
 	}
 	old, _, _ := c.Namespace(ctx, n.Name, api.QueryOptions{}) // only for warnings
 	if _, err := c.PutNamespace(ctx, n, api.WriteOptions{}); err != nil {
-		if e, ok := errors.AsType[*api.Error](err); ok && e.RequiredLevel == feature.ShortNames {
-			e.Next = "all short names resolve until every server is upgraded and you run `drover upgrade finalize`; " +
-				"repeat this command then"
-		}
 		return err
 	}
 	fmt.Fprintf(a.Out, "Saved namespace %q.\n", n.Name)

@@ -102,7 +102,7 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 			alloc.SimplifyCheckNames(e.Why))
 	}
 	subcommand := "status"
-	if c := cause.OfNotReady(notReady[0].Cause, notReady[0].Why); c == cause.CheckFailing || c == cause.CheckPending {
+	if c := notReady[0].Cause; c == cause.CheckFailing || c == cause.CheckPending {
 		subcommand = "checks"
 	}
 	_, err := fmt.Fprintf(w, "Details: %s\n",

@@ -2,7 +2,6 @@ package resource
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -56,10 +55,7 @@ func patchCommand(a *cli.App, cmd *cobra.Command, verb string,
 		}
 
 		v, err := c.PatchVariable(ctx, args[0], patch, checkIndex.Value, api.WriteOptions{})
-		if cli.IsUpgradePending(err) {
-			return errors.New("the cluster is too old to change single items of a variable\n" +
-				"  Upgrade its agents, or write all items with `drover var put`")
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 

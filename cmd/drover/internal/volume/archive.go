@@ -196,7 +196,7 @@ func importArchive(ctx context.Context, a *cli.App, c *api.Client, name, path st
 // confirmImport asks before an import replaces files.
 func confirmImport(ctx context.Context, a *cli.App, c *api.Client, name, path string) error {
 	plan, _, err := c.PlanImport(ctx, name, api.QueryOptions{})
-	cannotTell := errors.Is(err, &api.Error{Code: api.CodeNoRoute}) // the servers are older
+	cannotTell := errors.Is(err, &api.Error{Code: api.CodeNoRoute}) // the route is new in level 8
 
 	switch {
 	case err != nil && !cannotTell:

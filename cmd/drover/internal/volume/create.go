@@ -111,7 +111,7 @@ func (cr *creator) submit(ctx context.Context, c *api.Client, req *api.VolumeCre
 		req.NodeID = n.ID
 	}
 	namespace := cmp.Or(cr.Namespace, req.Namespace, cr.CurrentNamespace(), api.DefaultNamespace)
-	req.Namespace = "" // sent as a query parameter, which older servers also accept
+	req.Namespace = "" // sent as a query parameter
 	if err := cr.create(ctx, c, req, api.WriteOptions{Namespace: namespace}); err != nil {
 		return err
 	}

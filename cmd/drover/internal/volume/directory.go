@@ -8,10 +8,10 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// directoryKind handles the volumes that are plain directories. Older servers report no type.
+// directoryKind handles the volumes that are plain directories.
 func directoryKind() kind {
 	return kind{
-		types:  []string{"", api.VolumeTypeCreated, api.VolumeTypeHost, api.VolumeTypeNamed},
+		types:  []string{api.VolumeTypeCreated, api.VolumeTypeHost, api.VolumeTypeNamed},
 		fields: directoryFields, sections: writeDirectoryProblem,
 	}
 }

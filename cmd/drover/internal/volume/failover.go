@@ -116,7 +116,7 @@ func (m *volumeMonitor) promoted(v *api.VolumeView) (done bool, err error) {
 		return true, fmt.Errorf("volume %q is being deleted", m.name)
 	case v.Pool.Current(primary):
 	case primary.Confirmed() && (primary.Status.Problem != "" || primary.Status.Missing),
-		cause.OfVolumeMember(v.Replication.Members[0].Cause, v.Replication.Members[0].Status) == cause.NodeDown:
+		v.Replication.Members[0].Cause == cause.NodeDown:
 		return true, fmt.Errorf("node %s is the primary of volume %q, but is not ready: %s", v.NodeName, m.name,
 			v.Replication.Members[0].Status)
 	default:

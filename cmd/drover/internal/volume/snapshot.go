@@ -237,7 +237,6 @@ Otherwise restore the same snapshot of each. Its job waits until then.
 			for line := range strings.Lines(res.Warning) {
 				fmt.Fprintf(a.Err, "Warning: %s.\n", strings.TrimSpace(line))
 			}
-			suggestUnitRestore(ctx, a, c, args[0], args[1])
 			return err
 		}),
 	}

@@ -43,7 +43,7 @@ func (e *editor) checkHosts(s *state.Service) (old, next string) {
 
 	checked, generated := e.task.Meta[checkedMeta]
 	isNew := s.Name == ""
-	recorded := old == was || strings.HasSuffix(checked, " "+old) // an older client changes only the host names
+	recorded := old == was || strings.HasSuffix(checked, " "+old) // the host names may have changed without the header
 	chosen := old != "" && (!recorded || !slices.Equal(check.Header["Host"], []string{old}))
 	switch {
 	case !generated && !isNew, chosen, len(s.Checks) > 1, path == check.Path && is == cmp.Or(old, was):

@@ -1,15 +1,11 @@
 package jobfile
 
-import (
-	"slices"
-
-	"github.com/drover-io/drover/internal/feature"
-)
+import "slices"
 
 // failFast returns the new value of update.fail_fast. declared means that the job file has the attribute.
 func (e *editor) failFast(declared bool) bool {
 	switch {
-	case e.level < feature.FailFast || !e.group.RollsOut():
+	case !e.group.RollsOut():
 	case e.FailFast != nil:
 		return *e.FailFast
 	case !declared && e.changesTask():
@@ -31,7 +27,7 @@ func (e *editor) editFailFast() {
 	computed := len(e.groupBlock.all("dynamic", "update")) > 0 || e.groupBlock.has("update")
 
 	value := e.failFast(declared || computed)
-	if given := e.FailFast != nil && e.level >= feature.FailFast; given || value != e.group.Update.FailFast {
+	if e.FailFast != nil || value != e.group.Update.FailFast {
 		e.groupBlock.ensure("update").set("fail_fast", value)
 	}
 }

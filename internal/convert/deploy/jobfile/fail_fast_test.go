@@ -4,16 +4,16 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
 )
 
 func TestChangesEnableFailFast(t *testing.T) {
 	for _, old := range []*version{shop(t), written(t, handwritten)} {
-		step := func(level int, s settings, want string) {
+		step := func(s settings, want string) {
 			t.Helper()
 			s.Task = old.Job.TaskGroups[0].Tasks[0].Name
-			req := deploy.JobGenerateRequest{Settings: s, Job: old.Job, Submission: old.Submission, Level: level}
+			req := deploy.JobGenerateRequest{Settings: s, Job: old.Job, Submission: old.Submission, Level: state.MaxLevel}
 			next, err := Generate(req, jobspecs.SubmissionParser(nil))
 			if err != nil {
 				t.Fatal(err)
@@ -23,10 +23,9 @@ func TestChangesEnableFailFast(t *testing.T) {
 		}
 		sameImage := settings{Image: "shop:1"}
 
-		step(feature.FailFast-1, sameImage, "")
-		step(feature.FailFast, settings{}, "")
-		step(feature.FailFast, sameImage, "fail_fast=true")
-		step(feature.FailFast, settings{FailFast: new(false)}, "fail_fast=")
-		step(feature.FailFast, sameImage, "")
+		step(settings{}, "")
+		step(sameImage, "fail_fast=true")
+		step(settings{FailFast: new(false)}, "fail_fast=")
+		step(sameImage, "")
 	}
 }

@@ -114,7 +114,7 @@ func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateR
 		return nil, err
 	}
 	kept := slices.Concat(e.keepBefore(req.Versions), e.keepMiddlewares(req.Versions), e.keepSnapshots(req.Versions))
-	err := errs.First(e.checkTask(), e.checkCount(req.Job), e.checkEnv(), e.checkProcess(), e.checkUpdate())
+	err := errs.First(e.checkTask(), e.checkCount(req.Job), e.checkEnv(), e.checkProcess())
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/ingress/hostname"
 	"github.com/drover-io/drover/state"
 )
@@ -22,10 +21,6 @@ func (e *editor) changesIngress() bool {
 func (e *editor) editIngress(service block, route *state.Ingress) error {
 	if !e.changesIngress() {
 		return nil
-	}
-	if len(e.Redirects)+len(e.Middlewares) > 0 && e.level < feature.IngressOptions {
-		return errors.New("--redirect and --middleware need newer servers: upgrade the cluster, and run " +
-			"`drover upgrade finalize`")
 	}
 
 	old := cmp.Or(route, &state.Ingress{})

@@ -62,9 +62,4 @@ func TestRedirectsAndMiddlewaresAreNotLost(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-
-	_, err = tryAtLevel(6, shop(t), settings{Hosts: host, Middlewares: staff})
-	if err == nil || !strings.Contains(err.Error(), "newer servers") {
-		t.Errorf("at level 6, got %v", err)
-	}
 }

@@ -2,11 +2,9 @@ package jobfile
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/sentence"
 )
 
@@ -23,14 +21,9 @@ func (e *editor) changesProcess() bool {
 		e.KillTimeout != 0
 }
 
-// checkProcess refuses the settings that would have no effect, or that the cluster cannot store yet.
+// checkProcess refuses the settings that would have no effect.
 func (e *editor) checkProcess() error {
 	sets := func(value *string) bool { return value != nil && *value != "" }
-	if e.level < feature.Docker && (sets(e.Before) || sets(e.EnvFile)) {
-		return fmt.Errorf("--before and --env-file need a cluster at level %d\n  Finish the upgrade of the servers, "+
-			"or start one with `drover upgrade`", feature.Docker)
-	}
-
 	keepsBefore := e.Before == nil && e.task.BeforeDeploy != nil
 	if e.BeforeTimeout != 0 && !sets(e.Before) && !keepsBefore {
 		return errors.New("--before-timeout needs a command: add --before")

@@ -1,7 +1,6 @@
 package jobfile
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/internal/convert/deploy"
@@ -34,14 +33,6 @@ func TestProcessSettingsAreKeptAndRemoved(t *testing.T) {
 	wantChanges(t, set, change(set, all), "")
 	wantChanges(t, set, change(set, settings{Image: "shop:2"}), "image=shop:2")
 	wantChanges(t, plain, change(set, none), "")
-}
-
-func TestBeforeAndEnvFileNeedTheirLevel(t *testing.T) {
-	for _, s := range []settings{{Before: new("x")}, {EnvFile: new("x")}} {
-		if _, err := try(shop(t), s); err == nil || !strings.Contains(err.Error(), "level 6") {
-			t.Errorf("got %v, want a refusal", err)
-		}
-	}
 }
 
 func TestJobInDefaultPoolOfNamespaceIsEditable(t *testing.T) {

@@ -2,7 +2,6 @@ package jobfile
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -15,16 +14,6 @@ import (
 func (e *editor) changesUpdate() bool {
 	return len(e.Snapshots)+len(e.RemoveSnapshots) > 0 || e.RevertData != nil || e.AutoUpdate != nil ||
 		e.RemoveAutoUpdate
-}
-
-// checkUpdate refuses the settings that the cluster cannot store yet.
-func (e *editor) checkUpdate() error {
-	needsSnapshots := len(e.Snapshots) > 0 || (e.RevertData != nil && *e.RevertData)
-	if (needsSnapshots && e.level < feature.UpdateSnapshots) || (e.AutoUpdate != nil && e.level < feature.NewerImages) {
-		return fmt.Errorf("--snapshot, --revert-data and --auto-update need a cluster at level %d\n  Finish the "+
-			"upgrade of the servers, or start one with `drover upgrade`", feature.UpdateSnapshots)
-	}
-	return nil
 }
 
 // editUpdate sets the attributes of the update block that concern snapshots and newer images. It follows editVolume.

@@ -26,9 +26,8 @@ func TestNewVolumeIsListed(t *testing.T) {
 		want string
 	}{
 		{deploy.JobGenerateRequest{Level: state.MaxLevel}, ""},
-		{deploy.JobGenerateRequest{Level: feature.UpdateSnapshots}, "shop-data"},
-		{deploy.JobGenerateRequest{Level: feature.UpdateSnapshots, Unpooled: true}, ""},
-		{deploy.JobGenerateRequest{Level: feature.UpdateSnapshots - 1}, ""},
+		{deploy.JobGenerateRequest{Level: feature.DefaultSnapshots - 1}, "shop-data"},
+		{deploy.JobGenerateRequest{Level: feature.DefaultSnapshots - 1, Unpooled: true}, ""},
 	} {
 		c.req.Name, c.req.Settings = "shop", settings{Image: "shop:1", Volume: "/data"}
 		v, err := Generate(c.req, jobspecs.SubmissionParser(nil))
@@ -91,19 +90,16 @@ func TestInheritedUpdateSettingsAreRemoved(t *testing.T) {
 func TestInvalidUpdateSettings(t *testing.T) {
 	db, plain := []string{"db"}, shop(t)
 	for _, c := range []struct {
-		level int
-		old   *version
-		s     settings
-		want  string
+		old  *version
+		s    settings
+		want string
 	}{
-		{feature.UpdateSnapshots - 1, plain, settings{Snapshots: db}, "need a cluster at level 7"},
-		{feature.NewerImages - 1, plain, settings{AutoUpdate: new(time.Hour)}, "need a cluster at level 7"},
-		{state.MaxLevel, plain, settings{RevertData: new(true)}, "needs the snapshot of a pool volume"},
-		{state.MaxLevel, plain, settings{Snapshots: db, RemoveSnapshots: db}, "both added and removed"},
-		{state.MaxLevel, plain, settings{AutoUpdate: new(time.Hour), RemoveAutoUpdate: true}, "give either"},
-		{state.MaxLevel, &version{Job: plain.Job}, settings{Snapshots: db}, "its job file is not stored"},
+		{plain, settings{RevertData: new(true)}, "needs the snapshot of a pool volume"},
+		{plain, settings{Snapshots: db, RemoveSnapshots: db}, "both added and removed"},
+		{plain, settings{AutoUpdate: new(time.Hour), RemoveAutoUpdate: true}, "give either"},
+		{&version{Job: plain.Job}, settings{Snapshots: db}, "its job file is not stored"},
 	} {
-		if _, err := tryAt(c.level, c.old, c.s); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := tryAt(state.MaxLevel, c.old, c.s); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: got %v, want %q", c.s, err, c.want)
 		}
 	}

@@ -96,7 +96,7 @@ func (e *editor) addVolume(label, source, mount string) error {
 	b.set("volume", quote(label))
 	b.set("destination", quote(mount))
 
-	if !e.unpooled && e.level >= feature.UpdateSnapshots && e.group.RollsOut() {
+	if !e.unpooled && e.group.RollsOut() {
 		e.newPoolVolumes = append(e.newPoolVolumes, source)
 	}
 	if e.group.Update.Canary > 0 || e.group.HasImageVolumes() { // a canary would be a second writer

@@ -1,0 +1,97 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/state"
+)
+
+// releasedAgent answers like an agent that does not know HeaderLevel. It has only the routes that the tests need.
+type releasedAgent struct {
+	AccessInfo
+	probes int
+}
+
+func (a *releasedAgent) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set(HeaderAgent, "a")
+
+	var body any = struct{}{}
+	switch r.URL.Path {
+	case "/v1/status/access":
+		a.probes++
+		body = a.AccessInfo
+	case "/v1/job/web":
+	default:
+		w.WriteHeader(http.StatusNotFound)
+		body = NewError(CodeNoRoute, "", "there is no path %s", r.URL.Path)
+	}
+	err := json.NewEncoder(w).Encode(body)
+	return w.Result(), err
+}
+
+func (a *releasedAgent) client(t *testing.T) *Client {
+	c, err := New(Config{HTTPClient: &http.Client{Transport: a}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestClusterThatIsTooOld(t *testing.T) {
+	for want, info := range map[string]AccessInfo{
+		"to upgrade the cluster":    {},
+		"to finalize the upgrade":   {Level: oldestLevel - 1},
+		"`drover upgrade finalize`": {Level: oldestLevel - 1, PendingLevel: oldestLevel},
+	} {
+		c := (&releasedAgent{AccessInfo: info}).client(t)
+		_, _, known := c.Job(t.Context(), "web", QueryOptions{})
+		_, _, unknown := c.PlanImport(t.Context(), "data", QueryOptions{})
+		for _, err := range []error{known, unknown} {
+			if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%+v: got %v, want %q", info, err, want)
+			}
+		}
+
+		if _, err := c.StopJob(t.Context(), "web", false, WriteOptions{}); err != nil {
+			t.Errorf("%+v: a write that has happened fails with %v", info, err)
+		}
+	}
+}
+
+func TestClusterOfThePreviousLevel(t *testing.T) {
+	for _, info := range []AccessInfo{{Level: oldestLevel}, {Level: 1, PendingLevel: oldestLevel}} {
+		agent := &releasedAgent{AccessInfo: info}
+		c := agent.client(t)
+		for range 2 {
+			if _, _, err := c.Job(t.Context(), "web", QueryOptions{}); err != nil || agent.probes != 1 {
+				t.Errorf("%+v: got %v after %d probes", info, err, agent.probes)
+			}
+		}
+
+		_, _, err := c.PlanImport(t.Context(), "data", QueryOptions{})
+		e, ok := errors.AsType[*Error](err)
+		if !ok || e.Code != CodeNoRoute || e.RequiredLevel != state.MaxLevel || e.Next != UpgradeHint {
+			t.Errorf("%+v: got %#v", info, err)
+		}
+	}
+}
+
+func TestClientThatIsTooOld(t *testing.T) {
+	for level, refused := range map[string]bool{
+		"": false, strconv.Itoa(oldestLevel): false, strconv.Itoa(state.MaxLevel + 1): false,
+		strconv.Itoa(oldestLevel - 1): true,
+	} {
+		response := http.Header{}
+		err := AnswerLevel(response, http.Header{HeaderLevel: {level}})
+		if (err != nil) != refused || (response.Get(HeaderLevel) == "") != (level == "") {
+			t.Errorf("level %q: got %v and the headers %v", level, err, response)
+		}
+	}
+}
