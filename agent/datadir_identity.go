@@ -9,8 +9,7 @@ import (
 	"os"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/internal/atomicfile"
@@ -73,7 +72,7 @@ func (d *DataDir) readIdentity() (Identity, error) {
 					"server",
 					d.Path(datadir.NodeFile), d.Path(datadir.LogDir), d.Path(datadir.NodeIDFile))
 		}
-		fresh.NodeID, fresh.IDUnknown = uuid.NewString(), true
+		fresh.NodeID, fresh.IDUnknown = uuid.New().String(), true
 	}
 	if errors.Is(fileErr, errCorrupt) {
 		if fresh.RecoveredFrom, err = moveAside(d.Path(datadir.NodeFile)); err != nil {

@@ -12,8 +12,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/internal/testing/need"
@@ -82,7 +81,7 @@ func TestDataDirPersistsIdentity(t *testing.T) {
 
 func TestDataDirChangesItsID(t *testing.T) {
 	d := openDir(t, t.TempDir())
-	old := uuid.NewString()
+	old := uuid.New().String()
 	if err := d.Remember(func(id *Identity) { id.NodeID = old }); err != nil {
 		t.Fatal(err)
 	}
@@ -259,7 +258,7 @@ func TestCorruptIDFile(t *testing.T) {
 			t.Errorf("got %+v, want the ID of node.json", id)
 		}
 	}
-	writeTestFile(t, d.Path(datadir.NodeIDFile), uuid.NewString())
+	writeTestFile(t, d.Path(datadir.NodeIDFile), uuid.New().String())
 	d.Close()
 	if _, err := OpenDataDir(d.path); err == nil || !strings.Contains(err.Error(), "correct the file that is wrong") {
 		t.Errorf("two IDs: got %v", err)

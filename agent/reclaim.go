@@ -5,8 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // reclaimTimeout limits the search for a former node ID. It includes stopping the containers of a containerd that lost

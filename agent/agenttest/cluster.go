@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/agent"
@@ -147,7 +147,7 @@ func (c *Cluster) Add(server bool) *Node {
 		Name: fmt.Sprintf("n%d", i+1), Host: c.Net.Host(fmt.Sprintf("%s.%d", c.opts.Subnet, i+1)),
 		Machine: fake.NewMachine(),
 		Dir:     filepath.Join(c.dir, fmt.Sprintf("%s-n%d", c.opts.Subnet, i+1)), c: c, index: i, server: server,
-		BootID: uuid.NewString(),
+		BootID: uuid.New().String(),
 	}
 	n.API = c.client(fmt.Sprintf("%s:4646", n.Host.IP()))
 	n.CSI = c.Storage.NewMachine(n.Name)
@@ -344,7 +344,7 @@ func (n *Node) Die() {
 	n.stopIngress()
 	n.Machine.Reboot()
 	n.CSI.Reboot()
-	n.BootID = uuid.NewString()
+	n.BootID = uuid.New().String()
 }
 
 // Wipe removes the data directory of a stopped agent.

@@ -6,8 +6,7 @@ import (
 	"net"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
@@ -28,7 +27,7 @@ func TestLeaseOnly(t *testing.T) {
 		}
 		defer base.Close()
 		sim := &simulatedNode{node: &state.Node{
-			ID: uuid.NewString(), Name: "simulated", Datacenter: "dc1", NodePool: "default", Region: "global",
+			ID: uuid.New().String(), Name: "simulated", Datacenter: "dc1", NodePool: "default", Region: "global",
 			PeerAddr: "192.0.2.1:4647", HTTPAddr: "192.0.2.1:4646",
 			HostIP: "192.0.2.1", Level: state.MaxLevel, Boot: 1,
 			Resources: state.NodeResources{CPU: 1000, MemoryMB: 1000, DiskMB: 1000, MinDynamicPort: 20000,

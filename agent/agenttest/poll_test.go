@@ -5,8 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/runtime"
@@ -95,7 +94,7 @@ func TestUnknownTaskIsRemoved(t *testing.T) {
 		}
 		c.WaitSettled(via, 3, 20*time.Second)
 		before := c.Starts()
-		unknown := runtime.TaskID{AllocID: uuid.NewString(), Task: "t"}
+		unknown := runtime.TaskID{AllocID: uuid.New().String(), Task: "t"}
 		if err := node.Machine.Put(runtime.TaskSpec{ID: unknown}); err != nil {
 			t.Fatal(err)
 		}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"uuid"
 
-	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/health/nodeattr"
@@ -74,7 +74,10 @@ func allocInArgs(args []string) string {
 
 	const idLength = 36
 	for _, part := range slices.Backward(strings.Split(name, "/")) {
-		if len(part) >= idLength && uuid.Validate(part[:idLength]) == nil {
+		if len(part) < idLength {
+			continue
+		}
+		if _, err := uuid.Parse(part[:idLength]); err == nil {
 			return part[:idLength]
 		}
 	}

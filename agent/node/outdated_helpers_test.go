@@ -7,12 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 func TestAllocInArgs(t *testing.T) {
-	id := uuid.NewString()
+	id := uuid.New().String()
 	for line, want := range map[string]string{
 		"drover exec-init ID_web":                                                     id,
 		"drover drover-log-copy /data/allocs/ID/logs/web.stdout":                      id,
@@ -28,7 +27,7 @@ func TestAllocInArgs(t *testing.T) {
 }
 
 func TestOutdatedHelpers(t *testing.T) {
-	id := uuid.NewString()
+	id := uuid.New().String()
 	cmd := exec.Command("sh", roleInit, id)
 	cmd.Dir = t.TempDir()
 	input, inErr := cmd.StdinPipe()

@@ -4,8 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -43,7 +42,7 @@ func startExecJob(c *call, req *api.ExecJobRequest) (*api.ExecJobResponse, error
 
 	res, err := propose[state.RegisterJobResult](c, state.StartExecJob{
 		RequestID: c.requestID, Namespace: v.Namespace, JobID: v.ID, Version: v.Version, VersionIndex: v.JobModifyIndex,
-		Group: target.group, Task: target.task.Name, RunID: state.ExecJobID(v.ID, uuid.NewString()[:8]),
+		Group: target.group, Task: target.task.Name, RunID: state.ExecJobID(v.ID, uuid.New().String()[:8]),
 		Time: c.s.b.Now(),
 	})
 	if err != nil {

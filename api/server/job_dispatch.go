@@ -4,8 +4,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/imageshare"
@@ -38,7 +37,7 @@ func dispatchJob(c *call, req *api.DispatchRequest) (*api.DispatchResponse, erro
 		c.requestID = "" // an idempotency token is unique only within its job
 	}
 	return c.dispatch(state.DispatchJob{
-		RunID:    state.DispatchID(job.ID, req.IDPrefixTemplate, c.s.date().Unix(), uuid.NewString()[:8]),
+		RunID:    state.DispatchID(job.ID, req.IDPrefixTemplate, c.s.date().Unix(), uuid.New().String()[:8]),
 		Meta:     req.Meta,
 		Priority: req.Priority,
 		Payload:  base64.StdEncoding.EncodeToString(req.Payload), IdempotencyToken: token,

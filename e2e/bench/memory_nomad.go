@@ -9,8 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
@@ -64,7 +63,7 @@ func withNomad(ctx context.Context, exe string, do func(*singleNode) error) (err
 	if err := m.CutLink(); err != nil {
 		return err
 	}
-	token := uuid.NewString()
+	token := uuid.New().String()
 	nomad := []string{"/usr/bin/env", "--chdir", m.Dir, "CHECKPOINT_DISABLE=1", "NOMAD_ADDR=https://127.0.0.1:4646",
 		"NOMAD_CACERT=nomad-agent-ca.pem", "NOMAD_TOKEN=" + token, exe}
 	if err := startMemoryNomad(ctx, m, nomad, token); err != nil {

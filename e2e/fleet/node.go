@@ -3,8 +3,7 @@ package fleet
 import (
 	"crypto/sha256"
 	"fmt"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/state"
 )

@@ -15,8 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/internal/testing/waitfor"
@@ -64,7 +64,7 @@ func (m *Machine) Boot() error {
 	attr := &syscall.SysProcAttr{Setsid: true, Cloneflags: syscall.CLONE_NEWNET}
 	if !m.shared {
 		bootID := filepath.Join(m.Dir, "boot_id")
-		if err := os.WriteFile(bootID, []byte(uuid.NewString()+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(bootID, []byte(uuid.New().String()+"\n"), 0o644); err != nil {
 			return err
 		}
 		args = append(args, bootID)

@@ -63,7 +63,7 @@ func shorten(text string) string {
 	if len(text) <= maxMessage {
 		return text
 	}
-	return strings.ToValidUTF8(text[:maxMessage], "") + "…"
+	return capped.Text(text, maxMessage) + "…"
 }
 
 // enter reads the request and its files, and confines the process.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/state"
 )
 
@@ -54,7 +55,7 @@ func withResults(row state.ImageCheck, results []Result, now int64) state.ImageC
 	// Tasks may have different credentials, of which one is enough.
 	i := slices.IndexFunc(results, func(r Result) bool { return r.Newest != "" })
 	if i < 0 {
-		row.Error, row.FailingSince = shorten(results[0].Error), cmp.Or(row.FailingSince, now)
+		row.Error, row.FailingSince = capped.Text(results[0].Error, maxErrorBytes), cmp.Or(row.FailingSince, now)
 		return row
 	}
 
@@ -86,7 +87,8 @@ func Refuse(snap *state.Snapshot, newer []state.NewerImage, refusal error) (rows
 		if old == nil || old.Digest != n.Newest {
 			continue
 		}
-		if row := withRefusal(*old, n.JobID, shorten(refusal.Error())); !maps.Equal(row.Refusals, old.Refusals) {
+		row := withRefusal(*old, n.JobID, capped.Text(refusal.Error(), maxErrorBytes))
+		if !maps.Equal(row.Refusals, old.Refusals) {
 			rows = append(rows, row)
 		}
 	}
@@ -101,10 +103,6 @@ func withRefusal(row state.ImageCheck, job, refusal string) state.ImageCheck {
 		row.Refusals = refusals
 	}
 	return row
-}
-
-func shorten(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "")
 }
 
 // Unused returns the rows of a namespace whose tags are not among uses. The rows of the last notification remain until

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"uuid"
 
 	_ "github.com/containerd/containerd/api/events" // registers the types of the daemon's events
 	introspection "github.com/containerd/containerd/api/services/introspection/v1"
@@ -19,7 +20,6 @@ import (
 	"github.com/containerd/containerd/v2/pkg/dialer"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/log"
-	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -54,7 +54,7 @@ func (s *session) importPrefix() string { return importRefPrefix + s.nodeID + "-
 
 // withImportLease adds a lease to ctx unless it has one. If the agent dies before the release, sweepImports deletes it.
 func (s *session) withImportLease(ctx context.Context) (context.Context, func(context.Context) error, error) {
-	id := s.importPrefix() + uuid.NewString()
+	id := s.importPrefix() + uuid.New().String()
 	return s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 }
 
@@ -235,7 +235,7 @@ func connect(ctx context.Context, address string) (*session, error) {
 		return nil, errors.Join(fmt.Errorf("connect to containerd at %s: %w: %w", address, runtime.ErrUnavailable, err),
 			cl.Close())
 	}
-	s := &session{Client: cl, id: uuid.NewString(), address: address, version: cleanVersion(v.Version)}
+	s := &session{Client: cl, id: uuid.New().String(), address: address, version: cleanVersion(v.Version)}
 	if s.snapshotter, s.root, err = chooseSnapshotter(ctx, cl.IntrospectionService()); err != nil {
 		return nil, errors.Join(err, cl.Close())
 	}

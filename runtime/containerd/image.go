@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"uuid"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
@@ -19,7 +20,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
-	"github.com/google/uuid"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/imageshare"
@@ -262,7 +262,7 @@ func importFile(ctx context.Context, s *session, path, name string, files *runti
 		return nil, daemonerr.Wrap(err, "import image file %s", path)
 	}
 	defer func() { _ = release(ctx) }() // on failure, the lease expires
-	in := &images.ImportStore{Store: s.ContentStore(), Prefix: fileRefPrefix + uuid.NewString() + "-"}
+	in := &images.ImportStore{Store: s.ContentStore(), Prefix: fileRefPrefix + uuid.New().String() + "-"}
 	target, err := importIndex(ctx, in, f)
 	if err != nil {
 		in.AbortAll(context.WithoutCancel(ctx))

@@ -7,13 +7,13 @@ import (
 	"io"
 	"slices"
 	"time"
+	"uuid"
 
 	"github.com/containerd/containerd/v2/client"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
-	"github.com/google/uuid"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -56,7 +56,7 @@ func (d *Driver) importImage(ctx context.Context, archive io.Reader, name string
 		return nil, err
 	}
 
-	id := s.importPrefix() + uuid.NewString()
+	id := s.importPrefix() + uuid.New().String()
 	ctx, release, err := s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "import image")

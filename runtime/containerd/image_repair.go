@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"uuid"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/diff"
@@ -17,7 +18,6 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
-	"github.com/google/uuid"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -204,7 +204,7 @@ func (s *session) snapshotDirs(ctx context.Context, chain []digest.Digest) (dirs
 
 	store := s.SnapshotService(s.snapshotter)
 	for len(dirs) < len(chain) {
-		key := "drover-check-" + uuid.NewString()
+		key := "drover-check-" + uuid.New().String()
 		mounts, err := store.View(ctx, key, chain[len(chain)-1-len(dirs)].String())
 		if err != nil {
 			return nil, err
@@ -283,7 +283,7 @@ func (d *Driver) repairLayer(ctx context.Context, s *session, l unpackedLayer, p
 	}
 	defer func() { _ = release(context.WithoutCancel(ctx)) }() // on failure, the lease expires
 
-	store, key := s.SnapshotService(s.snapshotter), "drover-repair-"+uuid.NewString()
+	store, key := s.SnapshotService(s.snapshotter), "drover-repair-"+uuid.New().String()
 	mounts, err := store.Prepare(ctx, key, parent)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"uuid"
 
 	"github.com/containerd/containerd/v2/client"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
@@ -14,7 +15,6 @@ import (
 	"github.com/containerd/containerd/v2/pkg/labels"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
-	"github.com/google/uuid"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -105,7 +105,7 @@ func (v *pullVerifier) Resolve(ctx context.Context, ref string) (_ string, _ oci
 		return "", v.root, err
 	}
 	v.p.resolved = true
-	return unverifiedImagePrefix + uuid.NewString(), v.root, v.findUsable(ctx)
+	return unverifiedImagePrefix + uuid.New().String(), v.root, v.findUsable(ctx)
 }
 
 // Fetcher returns a fetcher that records what the registry delivers.

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"uuid"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/pause"
@@ -282,7 +282,7 @@ func (h *host) driver(t *testing.T, node string, change ...func(*Config)) *Drive
 // task returns the spec of a task that runs the probe. The task is removed at the end of the test.
 func (h *host) task(t *testing.T, d *Driver, args ...string) runtime.TaskSpec {
 	t.Helper()
-	alloc := uuid.NewString()
+	alloc := uuid.New().String()
 	dir := filepath.Join(h.dir, "allocs", alloc)
 	spec := runtime.TaskSpec{
 		ID:     runtime.TaskID{AllocID: alloc, Task: "main"},

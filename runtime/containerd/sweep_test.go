@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"uuid"
 
 	shimapi "github.com/containerd/containerd/api/runtime/task/v3"
 	"github.com/containerd/ttrpc"
-	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/pause"
@@ -25,7 +25,7 @@ import (
 )
 
 func TestOrphans(t *testing.T) {
-	a, b := uuid.NewString(), uuid.NewString()
+	a, b := uuid.New().String(), uuid.New().String()
 	for _, tc := range []struct {
 		name       string
 		shim       shimProcess
@@ -218,7 +218,7 @@ func (t sweepTest) killedShim() {
 }
 
 func (t sweepTest) orphanedFiles() {
-	id := uuid.NewString() + "-main"
+	id := uuid.New().String() + "-main"
 	dirs := []string{t.d.filesDir(id), t.d.secretsDir(id), t.d.runcStateDir(id)}
 	rootfs := filepath.Join(t.d.bundleDir(t.s, id), "rootfs")
 	if t.s.embedded {

@@ -8,8 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
@@ -36,7 +35,7 @@ type Cluster struct {
 // Start starts a cluster, and waits until its node is ready.
 func Start(ctx context.Context, m *testbed.Peer, o Options) (*Cluster, error) {
 	env := []string{"HOME=" + m.Dir, "PATH=" + o.Bin + ":" + os.Getenv("PATH"), "KUBECONFIG=" + m.Dir + "/kubeconfig"}
-	c := &Cluster{Peer: m, Token: uuid.NewString(), Env: append(env, o.Env...)}
+	c := &Cluster{Peer: m, Token: uuid.New().String(), Env: append(env, o.Env...)}
 	for name, text := range map[string]string{"cluster.sh": script, "token": c.Token} {
 		if err := os.WriteFile(filepath.Join(m.Dir, name), []byte(text), 0o600); err != nil {
 			return nil, err

@@ -9,8 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/model/soak/workload"
@@ -56,7 +55,7 @@ func (m *model) call(ctx context.Context, f func(context.Context, *api.Client) e
 func (m *model) write(
 	ctx context.Context, namespace string, f func(context.Context, *api.Client, api.WriteOptions) error,
 ) error {
-	w := api.WriteOptions{Namespace: namespace, RequestID: uuid.NewString()}
+	w := api.WriteOptions{Namespace: namespace, RequestID: uuid.New().String()}
 	return m.call(ctx, func(ctx context.Context, c *api.Client) error { return f(ctx, c, w) })
 }
 

@@ -8,8 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -47,7 +46,7 @@ func useLogin(ctx context.Context, m *model, r *rand.Rand) error {
 }
 
 func (m *model) logIn(ctx context.Context, fixed bool) error {
-	l := &login{name: fmt.Sprint("user", m.nextID()), accessor: uuid.NewString(), secret: uuid.NewString(),
+	l := &login{name: fmt.Sprint("user", m.nextID()), accessor: uuid.New().String(), secret: uuid.New().String(),
 		fixed: fixed}
 	m.log("login %s, fixed expiry: %t", l.name, fixed)
 	var invitation trust.Invitation

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/state"
 )
 
@@ -63,18 +63,14 @@ func (s *Set) Observe(code state.ConditionCode, subject string, err error) (chan
 		e.expiresAt = now.Add(kind.ExpireAfter)
 	}
 	if e.raised && kind.UpdateAfter > 0 && now.Sub(e.messageAt) >= kind.UpdateAfter {
-		e.message, e.messageAt = truncate(err.Error()), now
+		e.message, e.messageAt = capped.Text(err.Error(), maxMessageBytes), now
 	}
 	if e.raised || now.Sub(e.failedAt) < kind.RaiseAfter {
 		return false
 	}
 
-	e.raised, e.message, e.messageAt = true, truncate(err.Error()), now
+	e.raised, e.message, e.messageAt = true, capped.Text(err.Error(), maxMessageBytes), now
 	return true
-}
-
-func truncate(message string) string {
-	return strings.ToValidUTF8(message[:min(len(message), maxMessageBytes)], "")
 }
 
 func (s *Set) replace(code state.ConditionCode, all []state.Condition) {
@@ -86,7 +82,7 @@ func (s *Set) replace(code state.ConditionCode, all []state.Condition) {
 	}
 	maps.DeleteFunc(s.failing, func(k key, _ *entry) bool { return k.code == code })
 	for _, c := range all {
-		e := &entry{failedAt: time.Unix(0, c.Since), raised: true, message: truncate(c.Message)}
+		e := &entry{failedAt: time.Unix(0, c.Since), raised: true, message: capped.Text(c.Message, maxMessageBytes)}
 		s.failing[key{code, c.Subject}] = e
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/logs/redact"
 	"github.com/drover-io/drover/internal/network/podaddr"
 	"github.com/drover-io/drover/network/edge"
@@ -214,7 +215,7 @@ func (c *client) unreachable(err error) error {
 // hide returns the start of a text from the receiver, without the values of headers.
 func (c *client) hide(text string) string {
 	text = c.secrets.Hide(text)
-	return strings.ToValidUTF8(text[:min(len(text), maxDetailBytes)], "")
+	return capped.Text(text, maxDetailBytes)
 }
 
 func (c *client) refusalOf(res response) *refusal {

@@ -4,6 +4,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/forge"
 	"github.com/drover-io/drover/internal/gitapply"
 	"github.com/drover-io/drover/internal/stacksource"
@@ -84,19 +85,16 @@ func finish(run state.SourceRun, res gitapply.Result, stored bool) (_ *state.Sou
 	case res.Outcome == gitapply.Transient: // only the response or the cleanup was lost
 		res.Warnings = append([]string{"apply was interrupted after it stored the jobs: " + res.Error}, res.Warnings...)
 	case res.Outcome == gitapply.Rejected:
-		run.Error = head(res.Error, maxError)
+		run.Error = capped.Text(res.Error, maxError)
 	}
 
 	run.Applied = stored || res.Outcome != gitapply.Rejected
 	run.Output = strings.ToValidUTF8(res.Output[max(0, len(res.Output)-maxOutput):], "")
 	for _, w := range res.Warnings[:min(len(res.Warnings), maxWarnings)] {
-		run.Warnings = append(run.Warnings, head(w, maxWarning))
+		run.Warnings = append(run.Warnings, capped.Text(w, maxWarning))
 	}
 	return &run, true
 }
-
-// head returns at most the first n bytes of a text.
-func head(text string, n int) string { return strings.ToValidUTF8(text[:min(len(text), n)], "") }
 
 // isSettled reports whether the forge needs no further status. Only success is final, because a failed deployment may
 // still become healthy.

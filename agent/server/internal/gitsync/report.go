@@ -3,6 +3,7 @@ package gitsync
 import (
 	"context"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/forge"
 	"github.com/drover-io/drover/internal/stacksource"
 	"github.com/drover-io/drover/state"
@@ -31,7 +32,7 @@ func (w *worker) report(ctx context.Context) (again bool) {
 	report := &state.SourceReport{RunID: runID, Commit: next.Commit, State: string(next.State)}
 	err := w.post(ctx, snap, src, next)
 	if err != nil {
-		report.Error = head(err.Error(), maxWarning)
+		report.Error = capped.Text(err.Error(), maxWarning)
 	} else {
 		w.notePending(src, report)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/suggest"
@@ -143,7 +144,7 @@ func (w *worker) pollAndRecord(ctx context.Context, force bool) (run *state.Sour
 	}
 
 	old := src.Failure
-	failure := &state.SourceFailure{Since: w.cfg.Now(), Commit: commit, Error: head(err.Error(), maxError)}
+	failure := &state.SourceFailure{Since: w.cfg.Now(), Commit: commit, Error: capped.Text(err.Error(), maxError)}
 	if old != nil {
 		failure.Since = old.Since
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
@@ -176,7 +177,7 @@ func (c *ceilings) take(d *division, v limitedVolume) int64 {
 
 // limitGrowthReport reduces the fields from feature.GrowingVolumes to what a cluster of some level can store.
 func limitGrowthReport(s *state.PoolStatus, level int) {
-	s.GrowthRefused = clip(s.GrowthRefused, maxNameBytes)
+	s.GrowthRefused = capped.Text(s.GrowthRefused, maxNameBytes)
 	if level < feature.GrowingVolumes {
 		s.Grows, s.GrowthRefused = false, ""
 	}

@@ -3,6 +3,7 @@ package pools
 import (
 	"slices"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
@@ -10,14 +11,14 @@ import (
 // limitDamageReport reduces the fields on damage and units to what a cluster of some level can store.
 func limitDamageReport(s *state.PoolStatus, level int) {
 	unit := s.Unit[:min(len(s.Unit), state.MaxPoolVolumes)]
-	s.Unit, s.Repaired = nil, clip(s.Repaired, maxNameBytes)
-	s.HaltedFor = clip(s.HaltedFor, maxNameBytes)
+	s.Unit, s.Repaired = nil, capped.Text(s.Repaired, maxNameBytes)
+	s.HaltedFor = capped.Text(s.HaltedFor, maxNameBytes)
 	if level < feature.DefaultSnapshots {
 		s.HaltedFor = ""
 	}
 
 	for _, id := range unit {
-		s.Unit = append(s.Unit, clip(id, maxNameBytes))
+		s.Unit = append(s.Unit, capped.Text(id, maxNameBytes))
 	}
 }
 

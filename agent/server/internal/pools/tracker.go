@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/state"
 )
 
@@ -92,12 +92,12 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 
 func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date int64) state.PoolReport {
 	r := state.PoolReport{Key: s.Key, ID: s.ID, Status: s.PoolStatus, Restore: s.Restore, Foreign: s.Foreign}
-	r.Status.Problem, r.Status.Snapshot = clip(s.Problem, maxProblemBytes), clip(s.Snapshot, maxNameBytes)
+	r.Status.Problem, r.Status.Snapshot = capped.Text(s.Problem, maxProblemBytes), capped.Text(s.Snapshot, maxNameBytes)
 	limitDamageReport(&r.Status, snap.Level())
 	limitGrowthReport(&r.Status, snap.Level())
 	r.Status.Keeps = nil
 	for _, name := range s.Keeps[:min(len(s.Keeps), maxKeeps)] {
-		r.Status.Keeps = append(r.Status.Keeps, clip(name, maxNameBytes))
+		r.Status.Keeps = append(r.Status.Keeps, capped.Text(name, maxNameBytes))
 	}
 	v := snap.Volume(s.Key)
 	if v == nil || v.Pool == nil {
@@ -120,10 +120,6 @@ func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date
 		r.Lagging = m.Lagging || overdue && s.Problem != ""
 	}
 	return r
-}
-
-func clip(text string, limit int) string {
-	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
 }
 
 // Pending returns the commands that store the reports which matter and differ from the state. If urgent is set, it

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/state"
 )
 
@@ -133,7 +134,7 @@ func printable(s string, limit int) string {
 		}
 		return r
 	}, s)
-	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
+	return capped.Text(s, limit)
 }
 
 // Describe lists the claims that a rule could name, the most useful ones first.

@@ -7,8 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -25,7 +24,7 @@ func tokenFinder(
 	c *api.Client, minPrefix int,
 ) func(context.Context, string, api.QueryOptions) (api.ACLTokenView, error) {
 	return func(ctx context.Context, word string, q api.QueryOptions) (api.ACLTokenView, error) {
-		if uuid.Validate(word) == nil {
+		if _, err := uuid.Parse(word); err == nil {
 			if t, err := c.FindACLToken(ctx, word, q); !cli.IsNotFound(err) {
 				return t, err
 			}

@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -159,7 +158,7 @@ func createRegionToken(ctx context.Context, a *cli.App, req *api.ACLTokenRequest
 	if err != nil {
 		return regionToken{}, err
 	}
-	if uuid.Validate(t.SecretID) != nil {
+	if _, err := uuid.Parse(t.SecretID); err != nil {
 		return regionToken{}, errors.New("the secret of the new token is not a UUID")
 	}
 

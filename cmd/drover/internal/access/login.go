@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
@@ -140,7 +140,7 @@ func prepareLogin(a *cli.App, addresses, name string) error {
 
 	host, _, _ := net.SplitHostPort(cli.HostPort(urls[0])) // HostPort always includes a port
 	a.Context = cli.SavedContext{
-		Name: cmp.Or(name, host), Address: strings.Join(urls, ","), Token: uuid.NewString(),
+		Name: cmp.Or(name, host), Address: strings.Join(urls, ","), Token: uuid.New().String(),
 		ServerName: cmp.Or(a.ServerName, a.Env("TLS_SERVER_NAME")),
 	}
 	return checkWritable(a, a.Context.Name)
@@ -219,7 +219,7 @@ func checkWritable(a *cli.App, name string) error {
 	if err != nil {
 		return fmt.Errorf("%w; set the name with --name", err)
 	}
-	probe := filepath.Join(filepath.Dir(path), ".login-"+uuid.NewString())
+	probe := filepath.Join(filepath.Dir(path), ".login-"+uuid.New().String())
 	if err := cli.WritePrivateFile(probe, nil); err != nil {
 		return fmt.Errorf("cannot save a context: %w\n  Set XDG_CONFIG_HOME to a writable directory", err)
 	}

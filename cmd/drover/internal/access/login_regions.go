@@ -9,8 +9,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -103,7 +102,7 @@ func planContexts(a *cli.App, regions []cli.RegionAccess, name string) ([]cli.Sa
 
 		contexts[i] = cli.SavedContext{
 			Name: name + "-" + r.Region, Region: r.Region, Address: r.Address, ServerName: r.ServerName,
-			Authority: r.Authority, Token: uuid.NewString(), Invitation: r.Token, InvitationID: id,
+			Authority: r.Authority, Token: uuid.New().String(), Invitation: r.Token, InvitationID: id,
 		}
 		if name == "" {
 			contexts[i].Name = unusedName(r.Region, taken)

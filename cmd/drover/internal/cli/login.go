@@ -9,8 +9,7 @@ import (
 	"net"
 	"net/http"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
@@ -40,7 +39,7 @@ func (a *App) Redeem(ctx context.Context, invitation trust.Invitation) (*api.ACL
 	return a.obtainToken(ctx, "--ca-cert", func(ctx context.Context, c *api.Client) (*api.NewACLToken, error) {
 		view, err := c.Login(ctx, &api.LoginRequest{
 			Invitation: invitation.ID, Secret: invitation.Secret,
-			AccessorID: uuid.NewString(), SecretID: a.Context.Token,
+			AccessorID: uuid.New().String(), SecretID: a.Context.Token,
 		})
 		if err != nil {
 			return nil, err

@@ -8,8 +8,7 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/termtext"
@@ -188,7 +187,9 @@ func shrinkColumns(headers []string, widths []int, rows [][]string, limit int) {
 // minCellWidth returns the width to which cell may be truncated. Full IDs and timestamps are useless when truncated, so
 // they keep their width.
 func minCellWidth(cell string, limit int) int {
-	if _, err := time.Parse(time.RFC3339, cell); err == nil || uuid.Validate(cell) == nil {
+	_, timeErr := time.Parse(time.RFC3339, cell)
+	_, idErr := uuid.Parse(cell)
+	if timeErr == nil || idErr == nil {
 		return len(cell)
 	}
 	return min(utf8.RuneCountInString(cell), limit)
