@@ -225,6 +225,19 @@ func TestUTF16(t *testing.T) {
 	}
 }
 
+func TestByteOrderMarksHideNoIncludeInPastedFile(t *testing.T) {
+	other := filepath.Join(t.TempDir(), "other.yml")
+	if err := os.WriteFile(other, []byte(shopWeb), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for marks := range 5 {
+		file := Source{"compose.yml", []byte(strings.Repeat("\ufeff", marks) + "include: ['" + other + "']\n")}
+		if _, err := ConvertStandalone(t.Context(), file, "shop", nil); err == nil {
+			t.Errorf("with %d marks, the included file was read", marks)
+		}
+	}
+}
+
 func TestGlobalServiceWithNestedMountsConverts(t *testing.T) {
 	job, _ := jobWithKeys(t, "deploy: {mode: global}, volumes: [./data:/a, ./data/b:/b]")
 	if got := job.VolumeUses(); len(got) != 2 || got[0].Name == got[1].Name {

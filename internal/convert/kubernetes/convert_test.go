@@ -128,6 +128,18 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
+func TestFilesThatAreNotTextAreNotSkipped(t *testing.T) {
+	text := deployment("", "")
+	for data, want := range map[string]string{
+		strings.Join(strings.Split(text, ""), "\x00"): "UTF-16 without a byte order mark",
+		"#\n# caf\xe9\n" + text:                       "app.yaml:2",
+	} {
+		if _, err := convertText(data); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.20q: got %v, want %s", data, err, want)
+		}
+	}
+}
+
 // deployment returns the Deployment web, with further fields of its pod and its container.
 func deployment(pod, container string) string {
 	return fmt.Sprintf(`---
