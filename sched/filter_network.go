@@ -55,7 +55,8 @@ func (noPodNetwork) text(*groupSpec) string {
 	return "node has no pod network"
 }
 func (r noPodNetwork) textOn(spec *groupSpec, n *candidateNode) string {
-	return withFilterName(r, spec) + ": " + cmp.Or(n.node.Attributes[state.AttrNoPods], "the node did not report a reason")
+	why := cmp.Or(n.node.Attributes[state.AttrNoPods], "the node did not report a reason")
+	return withFilterName(r, spec) + ": " + why
 }
 func (noPodNetwork) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	return fmt.Sprintf("fix the pod network on the nodes (see `drover node status`), or set network { mode = "+

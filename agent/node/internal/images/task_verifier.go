@@ -143,8 +143,8 @@ func (v *taskVerifier) checkNext(ctx context.Context) bool {
 	return false
 }
 
-// startPulls starts the pulls that are due, and reports whether any are waiting or running. They wait until the node has
-// reached a server, so that a site downloads each image only once.
+// startPulls starts the pulls that are due, and reports whether any are waiting or running. They wait until the node
+// has reached a server, so that a site downloads each image only once.
 func (v *taskVerifier) startPulls(ctx context.Context) (busy bool) {
 	for _, p := range v.images {
 		busy = busy || p.pull != ""

@@ -18,7 +18,6 @@ import (
 func (s *Service) locateDirectory(ctx context.Context, snap *state.Snapshot, r *state.VolumeRestore) error {
 	target, drop := snap.RestoreTarget(r), state.UpdateRestore{Op: state.RestoreDrop}
 	n := snap.Node(target.NodeID)
-
 	own, err := s.findDirectory(ctx, n, api.VolumeOrder{Name: r.Key, Dir: target.Dir})
 	switch {
 	case err != nil:
