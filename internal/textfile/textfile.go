@@ -36,7 +36,8 @@ func Decode(data []byte) ([]byte, error) {
 	for i, r := range string(text) {
 		switch {
 		case r == 0:
-			return text, errorAt(text, i, "the text has a NUL byte, so it is binary or UTF-16 without a byte order mark")
+			return text, errorAt(text, i,
+				"the text has a NUL byte, so it is binary or UTF-16 without a byte order mark")
 		case r != utf8.RuneError:
 		case !bytes.HasPrefix(text[i:], []byte("\ufffd")):
 			return text, errorAt(text, i, "the text is not UTF-8")

@@ -125,7 +125,8 @@ func (u *unpacker) zipEntry(f *zip.File) error {
 
 // entry counts and extracts an entry.
 func (u *unpacker) entry(h *tar.Header, r io.Reader) error {
-	if u.files++; u.files > maxFiles {
+	u.files++
+	if u.files > maxFiles {
 		return permanentf("the archive has more than %d files", maxFiles)
 	}
 

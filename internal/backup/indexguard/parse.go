@@ -76,8 +76,8 @@ func parse(text io.Reader, visit visitor) error {
 		Packs      []packElement       `json:"packs"`
 		Supersedes []supersededElement `json:"supersedes"`
 	}
-	elements := json.JoinUnmarshalers(
-		json.UnmarshalFromFunc(visit.pack), json.UnmarshalFromFunc(visit.blob), json.UnmarshalFromFunc(visit.superseded))
+	elements := json.JoinUnmarshalers(json.UnmarshalFromFunc(visit.pack), json.UnmarshalFromFunc(visit.blob),
+		json.UnmarshalFromFunc(visit.superseded))
 
 	err := json.UnmarshalRead(text, &index, json.RejectUnknownMembers(true), json.WithUnmarshalers(elements))
 	if err != nil {

@@ -50,19 +50,13 @@ func (a *App) readItem(arg string, items map[string]string, trim bool) error {
 		items[name] = value
 		return nil
 	}
+	if !pair {
+		return a.readItemsFile(arg, from, items)
+	}
+
 	text, err := a.ReadInput(from, state.MaxVariableBytes)
 	if err != nil {
 		return err
-	}
-	if !pair {
-		object, err := decodeInput(from, text)
-		if err != nil {
-			return err
-		}
-		if err := json.Unmarshal([]byte(object), &items); err != nil {
-			return fmt.Errorf("%s: expected a JSON object of strings: %w", arg, err)
-		}
-		return nil
 	}
 	if !utf8.Valid(text) {
 		return fmt.Errorf("item %s: %s is not valid UTF-8 text; encode it: base64 -w0 %s", name, from, from)
@@ -74,6 +68,18 @@ func (a *App) readItem(arg string, items map[string]string, trim bool) error {
 	} else if ok && value != "@-" {
 		fmt.Fprintf(a.Err, "Warning: item %s ends with a newline. To omit it, pipe it into `drover var set` as %s=-\n",
 			name, name)
+	}
+	return nil
+}
+
+// readItemsFile adds the items of the JSON file at path, which arg has named.
+func (a *App) readItemsFile(arg, path string, items map[string]string) error {
+	text, err := a.ReadText(path, state.MaxVariableBytes)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal([]byte(text), &items); err != nil {
+		return fmt.Errorf("%s: expected a JSON object of strings: %w", arg, err)
 	}
 	return nil
 }
