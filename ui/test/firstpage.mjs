@@ -109,24 +109,14 @@ describe("the first page", () => {
     assert.deepEqual(failedRequests(), []);
   });
 
-  test("keeps its problems if the servers are too old to list applications", async (t) => {
-    const json = { Code: "no_route", Message: "no such route" };
+  test("keeps its problems if the applications cannot be listed", async (t) => {
+    const json = { Code: "internal", Message: "it broke" };
     await developer.route(/v1\/applications/, (route) => route.fulfill({ status: 501, json }));
     t.after(() => developer.goto("about:blank"));
 
     await visit(developer);
-    await list(developer).getByText("The servers need an upgrade.").waitFor();
+    await list(developer).getByText("Reason: it broke.").waitFor();
     await developer.getByRole("heading", { name: /^payments/ }).waitFor();
-
-    cluster.workspace.write({ "mailer.hcl": 'job "mailer" {\n task "t" {\n  driver = "fake"\n }\n}' });
-    await cluster.workspace.drover("apply -f mailer.hcl --stack newsletter --namespace shop");
-    await developer.route(/v1\/(application|releases)\//, (route) => route.fulfill({ status: 501, json }));
-    for (const [name, job] of Object.entries({ blog: "blog", newsletter: "mailer" })) {
-      await visit(developer, `applications/${name}@shop`);
-      await developer.getByRole("link", { name: "its jobs" }).click();
-      await developer.locator("a.name", { hasText: job }).click();
-      await developer.getByText("Cannot list the releases").waitFor();
-    }
   });
 
   test("stays quick and searchable with 500 applications", async (t) => {

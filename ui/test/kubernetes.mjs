@@ -121,37 +121,4 @@ describe("Kubernetes manifests", () => {
     const { Jobs } = await get("/v1/stack/shop");
     assert.deepEqual(Object.fromEntries(Jobs.map((j) => [j.ID, j.Version])), { web: 0, "web-admin": 1 });
   });
-
-  test("must leave stored jobs alone if the leader is too old to check them", async () => {
-    const json = { Code: "invalid", Cause: "unknown_field", Message: 'the body has an unknown field "Manifests"' };
-    await page.route(/v1\/jobs\/apply/, (route) => {
-      const body = route.request().postDataJSON();
-      if (body.Manifests) return route.fulfill({ status: 400, json });
-      return route.continue({ postData: { ...body, Manifests: {} } }); // an old leader treats them as job files
-    });
-
-    const plan = async (text, result) => {
-      await page.goto(`${cluster.url}/ui/deploy?from=kubernetes`);
-      await field("Manifests").fill(secret + text);
-      await button("Convert and plan").click();
-      await result.waitFor();
-      assert.match(browserErrors.pop(), /status of 400/);
-    };
-    const workloads = deployment("cart") + deployment("mail");
-    const policy = `---
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata: {name: all}
-spec: {ingress: [{from: [{podSelector: {}}]}]}
-`;
-
-    await plan(workloads + policy, button("Run 2 jobs"));
-    const applied = page.waitForResponse(/jobs\/apply\?/);
-    await button("Run 2 jobs").click();
-    assert.equal((await applied).status(), 200);
-
-    await plan(workloads, page.getByText('change job "cart"'));
-    await plan(deployment("news"), page.getByText("may share a policy"));
-    await plan(workloads + policy, button("Run 2 jobs"));
-  });
 });

@@ -110,20 +110,6 @@ describe("releases", () => {
     await release("v0").getByText("Current").waitFor();
   });
 
-  test("a job is rolled back without a preview while the leader is too old to plan", async (t) => {
-    const tab = await newPage(cluster.url, cluster.developer);
-    t.after(() => tab.context().close());
-    const json = { Code: "no_route", Message: "no such route" };
-    await tab.route(/v1\/revert-plan/, (route) => route.fulfill({ status: 501, json }));
-    await open("blog", tab);
-    const row = tab.locator(".releases > li", { has: tab.getByRole("heading", { name: "v1" }) });
-    await button(row, "Roll back…").click();
-    await tab.getByText("There is no preview").waitFor();
-    await button(tab, "Roll back").click();
-    await tab.locator("dialog[open]").waitFor({ state: "hidden" });
-    assert.match((await get("job/blog")).TaskGroups[0].Tasks[0].Config.image, /blog:5\.2@/);
-  });
-
   test("the running commit follows a rollback, until a sync undoes it", async () => {
     const [second, first] = (await get("stack/docs")).Versions.map((v) => v.Commit.slice(0, 7));
     const running = (commit) => region("Git").locator("dl > div").first().getByText(commit).waitFor();

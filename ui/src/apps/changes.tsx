@@ -1,7 +1,7 @@
 // What a release or a rollback changes, as the server describes it.
 import "./releases.css";
 import { query } from "../api";
-import { changesOf, Diff } from "../components/diff";
+import { Diff, rawChanges } from "../components/diff";
 import { formatList } from "../format";
 import type { ApplicationProcess, JobChange, ReleaseChange } from "../types";
 
@@ -70,7 +70,7 @@ export function RawChanges({ changes }: { changes: ReleaseChange[] }) {
         .map((c) => (
           <div key={c.Job}>
             <p class="dim">Job {c.Job}</p>
-            <Diff changes={changesOf(null, c.Diff)} />
+            <Diff changes={rawChanges(c.Diff)} />
           </div>
         ))}
     </>

@@ -1,7 +1,7 @@
 // The releases of a stack or job: who deployed each, what it changed and how that ended.
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { ApiError, query } from "../api";
+import { query } from "../api";
 import { useMissingPermission } from "../auth";
 import { Ago, ErrorPanel, Panel, Summary } from "../components/common";
 import { Diff } from "../components/diff";
@@ -14,7 +14,6 @@ import { byAuthor } from "./application";
 import { RawChanges, settingsOf, type Subject, subjectPath } from "./changes";
 
 const maxSettings = 6;
-const needsUpgrade = new ApiError("no_route", "cannot list the releases", "The servers need an upgrade.");
 
 /** Abbreviates a commit ID. The commit of a build is short already, and may have a suffix. */
 export const shortCommit = (commit: string) => (/^[0-9a-f]{40,}$/.test(commit) ? commit.slice(0, 7) : commit);
@@ -31,7 +30,6 @@ export function ReleaseHistory(p: {
 }) {
   const { data, error } = useQuery<ReleaseList>(subjectPath("releases", p.of, { stale: true }));
   const [all, setAll] = useState(false);
-  if (!data && error?.code === "no_route") return <ErrorPanel error={needsUpgrade} />;
   if (!data) return error ? <ErrorPanel error={error} /> : <p class="panel empty">Loading…</p>;
 
   const releases = data.Releases ?? [];

@@ -190,7 +190,7 @@ export function ApplicationList({ rows }: { rows: NonNullable<ReturnType<typeof 
         {error ? (
           <p class="empty" role="alert">
             <b>Cannot list the applications</b>
-            {error.code === "no_route" ? "The servers need an upgrade." : `Reason: ${error.message}.`} See{" "}
+            Reason: {error.message}. See{" "}
             <a class="link" href="jobs">
               Jobs
             </a>{" "}

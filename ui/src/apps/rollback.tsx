@@ -38,9 +38,7 @@ async function loadPreview(of: Subject, version: number, withData: boolean): Pro
     preview.plan = await fetchPlan(of, version);
     if (withData) preview.data = await revertData(of, { Version: version, DryRun: true });
   } catch (e) {
-    // While the leader is too old to plan, a job can still be reverted.
-    const error = toApiError(e);
-    if (error.code !== "no_route" || of.IsStack || withData) preview.error = error;
+    preview.error = toApiError(e);
   }
   return preview;
 }
@@ -125,8 +123,7 @@ export function Rollback(p: {
 }
 
 function Effects({ of, preview: { plan, data, error } }: { of: Subject; preview: Preview }) {
-  if (error) return <ErrorLine error={error} />;
-  if (!plan) return <p class="caution">There is no preview until the servers are upgraded.</p>;
+  if (error || !plan) return <ErrorLine error={error} />;
 
   const changes = plan.Changes ?? [];
   const settings = settingsOf(of, changes);

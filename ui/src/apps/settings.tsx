@@ -8,7 +8,7 @@ import { StatusIcon } from "../components/icons";
 import { editableTasks } from "../deploy/existing";
 import { capitalize } from "../format";
 import { jobPath } from "../jobs/address";
-import { hasFailed, isActive, verdictOf } from "../jobs/verdict";
+import { hasFailed, isActive } from "../jobs/verdict";
 import { useQuery } from "../live";
 import { toApiError } from "../manage/form";
 import { editJobURL, jobFormURL } from "../router";
@@ -102,7 +102,7 @@ function Progress({ app, job, result, summary }: Submitted & { app: ApplicationV
   useEffect(() => box.current?.scrollIntoView({ block: "center" }), [summary, result]);
   const deployments = useQuery<DeploymentView[]>(jobPath(job, "/deployments")).data;
   const deployment = deployments?.find((d) => d.JobVersion === result?.Version);
-  const verdict = deployment && verdictOf(deployment);
+  const verdict = deployment?.Verdict;
 
   const describe = () => {
     if (!result) return ["pending", "The value is stored, and running processes may still have the old one."] as const;

@@ -3,7 +3,7 @@ import { query, write } from "../api";
 import { now } from "../live";
 import { namespaceFlag } from "../jobs/address";
 import type { JobAllocs } from "../jobs/allocs";
-import { hasFailed, isActive, verdictOf } from "../jobs/verdict";
+import { hasFailed, isActive } from "../jobs/verdict";
 import type { DeploymentView, JobView } from "../types";
 import { formatCount, formatDuration, pluralize, shellQuote } from "../format";
 import { Panel, AllocStrip, ratioWidth } from "./common";
@@ -17,7 +17,7 @@ const updateDeployment = (d: DeploymentView, verb: string, body?: object) =>
 /** Renders an active deployment, or a failed one that has not recovered. */
 export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; allocs: JobAllocs; of: string }) {
   const { deployment: d, job, allocs } = p;
-  const verdict = verdictOf(d);
+  const verdict = d.Verdict!;
   const active = isActive(verdict);
   const awaitsCommand = job.Rollout?.Before && !job.Rollout.Before.Done; // its panel shows a failure
   if (!active && (!hasFailed(verdict) || awaitsCommand)) return null;
@@ -100,7 +100,7 @@ function statusText(d: DeploymentView): string {
   if (groups.some((g) => g.DesiredCanaries > 0 && !g.Promoted && g.Ready)) {
     return "The canaries are healthy and are waiting for promotion.";
   }
-  const { Reason } = verdictOf(d);
+  const { Reason } = d.Verdict!;
   if (Reason) return Reason;
   const remaining = groups.reduce((n, g) => n + Math.max(0, g.DesiredTotal - g.HealthyAllocs), 0);
   return remaining > 0
@@ -126,7 +126,7 @@ function DeploymentActions({ d, canaries }: { d: DeploymentView; canaries: boole
           The canaries become regular allocations, and a rolling update replaces the remaining old allocations.
         </Action>
       )}
-      {verdictOf(d).Code === "paused" ? (
+      {d.Verdict!.Code === "paused" ? (
         <Action
           label="Resume"
           capability="submit-job"

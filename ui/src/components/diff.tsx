@@ -20,9 +20,9 @@ function changedLines(before: string, after: string): [string, string] {
   return [excerpt(a), excerpt(b)];
 }
 
-/** Returns the changes as the servers describe them or, for older ones, by the paths of their fields. */
-export const changesOf = (settings?: JobChange[] | null, lines?: DiffLine[] | null): JobChange[] =>
-  settings?.length ? settings : (lines ?? []).map((d) => ({ Kind: "other", Setting: d.Path, Old: d.Old, New: d.New }));
+/** Returns changes by the paths of their fields. */
+export const rawChanges = (lines?: DiffLine[] | null): JobChange[] =>
+  (lines ?? []).map((d) => ({ Kind: "other", Setting: d.Path, Old: d.Old, New: d.New }));
 
 const shown = (c: JobChange, value = "") => (c.Kind === "image" ? value.replace(/@sha256:(\w{12})\w*/, "@$1") : value);
 

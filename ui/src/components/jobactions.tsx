@@ -1,5 +1,5 @@
 // Actions on a job.
-import { ApiError, query, read, request, write } from "../api";
+import { query, read, request, write } from "../api";
 import { useMissingPermission } from "../auth";
 import { jobCommand, jobPath, namespaceFlag } from "../jobs/address";
 import { Dispatch } from "../jobs/dispatch";
@@ -159,15 +159,8 @@ function StopEffects({ job, running }: { job: JobView; running: number }) {
 const restartQueue = 3600e9;
 
 /** Has the cluster deploy the newest builds for the tasks with force_pull. */
-async function deployNewest(job: { ID: string; Namespace: string }) {
-  try {
-    return await write<{ Pins?: { TaskGroup: string }[]; Warnings?: string[] }>(jobPath(job, "/pull"), {});
-  } catch (e) {
-    // The leader runs an older version.
-    if (e instanceof ApiError && ["no_route", "method_not_allowed"].includes(e.code)) return {};
-    throw e;
-  }
-}
+const deployNewest = (job: { ID: string; Namespace: string }) =>
+  write<{ Pins?: { TaskGroup: string }[]; Warnings?: string[] }>(jobPath(job, "/pull"), {});
 
 /** Queues the restarts of a job's allocations; the leader grants them within each group's disruption budget. */
 export async function restartJob(job: { ID: string; Namespace: string }) {

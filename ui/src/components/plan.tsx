@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { ApiError, query, write } from "../api";
 import type { GroupPlan, Job, JobPlanAnswer } from "../types";
 import { pluralize } from "../format";
-import { changesOf, Diff } from "./diff";
+import { Diff } from "./diff";
 import { StatusIcon } from "./icons";
 import { PlacementFailures } from "./placementfailures";
 
@@ -97,7 +97,7 @@ export function Plan({ plan, diff = true }: { plan: JobPlanAnswer; diff?: boolea
       {diff &&
         plan.JobModifyIndex > 0 &&
         (plan.Diff?.length ? (
-          <Diff changes={changesOf(plan.Settings, plan.Diff)} />
+          <Diff changes={plan.Settings ?? []} />
         ) : (
           <p class="dim">The job specification is unchanged.</p>
         ))}

@@ -1,9 +1,8 @@
 // Plans several job files as one atomic change, as `drover apply` does.
-import { ApiError, query, read, write } from "../api";
+import { query, read, write } from "../api";
 import { jobSpec } from "../components/submission";
 import type { ApplyCheckAnswer, ApplyPlanAnswer, ConvertedJob } from "../types";
 import type { JobConvertAnswer, JobListItem, JobParseAnswer, StackListItem } from "../types";
-import { refuseUnchecked } from "./oldleader";
 import { pinImages } from "./pin";
 
 /** Returns the first entry whose name has the prefix. An exact match sorts first. */
@@ -44,14 +43,7 @@ export async function planJobSet(files: ConvertedJob[], manifests: JobConvertAns
     ...(stack && (await stackFields(stack, files[0]!.Namespace))),
   };
   const send = <T>(path: string) => write<T>(query(path, { namespace: "*" }), request);
-  const plan = await send<ApplyPlanAnswer>("v1/jobs/apply/plan").catch(async (error: unknown) => {
-    if (!(error instanceof ApiError && error.causeCode === "unknown_field")) throw error;
-
-    request.Manifests = undefined; // the leader is older than this agent
-    const unchecked = await send<ApplyPlanAnswer>("v1/jobs/apply/plan");
-    await refuseUnchecked(request.Jobs, unchecked);
-    return unchecked;
-  });
+  const plan = await send<ApplyPlanAnswer>("v1/jobs/apply/plan");
   const check = await send<ApplyCheckAnswer>("v1/jobs/apply/check");
 
   return {

@@ -37,10 +37,7 @@ export function useCertificateState(url: string, Namespace: string, ID?: string)
   const secure = url.startsWith("https:");
   const path = secure && ID ? `${jobPath({ ID, Namespace }, "/problems")}&stale=true` : null;
   const { data, error } = useQuery<JobProblems>(path, rowInterval, rowInterval);
-  const olderServer = error?.code === "no_route";
-  const ordered = useOrderedHosts(olderServer ? Namespace : null);
-
-  return !secure || data || error ? certificateState(url, data ?? ordered) : undefined;
+  return !secure || data || error ? certificateState(url, data ?? {}) : undefined;
 }
 
 /** Returns a job that declares a route, or undefined while that is not known. Null fetches nothing. */

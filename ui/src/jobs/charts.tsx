@@ -26,11 +26,7 @@ export function JobCharts({ job }: { job: JobView }) {
       )}
       {data?.Services && <Requests usage={data} />}
       {data && <MissingNodes usage={data} />}
-      {error && (
-        <Summary state="blocked">
-          {error.code === "not_found" ? "Upgrade the servers to see these charts" : capitalize(error.message)}.
-        </Summary>
-      )}
+      {error && <Summary state="blocked">{capitalize(error.message)}.</Summary>}
     </Panel>
   );
 }

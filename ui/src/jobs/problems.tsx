@@ -13,7 +13,7 @@ const pollInterval = 3_000;
 /** A job's problems, with the reason why they may be incomplete. */
 type FoundProblems = JobProblems & { unread?: string };
 
-/** Returns a job's problems, or undefined while they load. Without them, as on older servers, it uses the overview. */
+/** Returns a job's problems, or undefined while they load. If they cannot be read, it uses the overview. */
 export function useJobProblems(ID: string, Namespace: string): FoundProblems | undefined {
   const { data, error } = useQuery<JobProblems>(`${jobPath({ ID, Namespace }, "/problems")}&stale`, pollInterval);
   const { data: overview } = useOverview();
@@ -21,7 +21,7 @@ export function useJobProblems(ID: string, Namespace: string): FoundProblems | u
   if (!error) return data;
 
   const known = data ?? { Problems: jobProblems(overview, ID, Namespace), ...ordered };
-  return error.code === "no_route" && overview ? known : { ...known, unread: error.message };
+  return { ...known, unread: error.message };
 }
 
 /** Lists problems and warnings. Set hideOutput if the page already has the output of the failed task. */

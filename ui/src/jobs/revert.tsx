@@ -2,7 +2,7 @@
 import { useRef, useState } from "preact/hooks";
 import { query } from "../api";
 import { Rollback } from "../apps/rollback";
-import { changesOf, Diff } from "../components/diff";
+import { Diff } from "../components/diff";
 import { jobSpec } from "../components/submission";
 import { formatAge, formatList, pluralize } from "../format";
 import { useQuery } from "../live";
@@ -122,7 +122,7 @@ function Comparison({ job, versions, close }: { job: JobView; versions: Job[]; c
   const [to, setTo] = useState(versions[0]!.Version);
   const { data, error } = useQuery<JobVersionsAnswer>(versionsPath(job, { diff_version: from }));
   const at = data?.Versions?.findIndex((v) => v.Version === to) ?? -1;
-  const lines = data && changesOf(data.Settings?.[at], data.Diffs?.[at]);
+  const lines = data && (data.Settings?.[at] ?? []);
   const note = (v: Job) => v.Version === job.Version && "current";
   return (
     <div class="empty compare">

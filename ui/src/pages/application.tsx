@@ -1,6 +1,5 @@
 // The page of an application: its header and tabs.
 import "./application.css";
-import { query } from "../api";
 import { Restart, Start, Stop, useApplicationJobs } from "../apps/actions";
 import {
   type ApplicationTab,
@@ -38,7 +37,6 @@ export function ApplicationPage({ id }: { id: string }) {
   const { name, namespace } = parseNamespacedID(id);
   const { data: app, error } = useApplication({ ID: name, Namespace: namespace });
   const jobs = useApplicationJobs(app);
-  if (!app && error?.code === "no_route") return <NeedsUpgrade name={name} namespace={namespace} />;
   if (!app && error) return <ErrorPanel error={error} />;
   if (!app || !jobs) return <p class="dim">Loading…</p>;
 
@@ -85,20 +83,6 @@ export function ApplicationPage({ id }: { id: string }) {
       {tab === "data" && <DataTab app={app} />}
       {tab === "shell" && <ShellTab app={app} />}
     </>
-  );
-}
-
-/** An upgraded server lists applications while the leader still cannot describe one. */
-function NeedsUpgrade({ name, namespace }: { name: string; namespace: string }) {
-  return (
-    <p class="panel empty" role="alert">
-      <b>Cannot show this application</b>
-      The servers need an upgrade. See{" "}
-      <a class="link" href={query("jobs", { namespace, search: name.replace(/^job:/, "") })}>
-        its jobs
-      </a>{" "}
-      instead.
-    </p>
   );
 }
 

@@ -1,5 +1,5 @@
 // The off-site backups, the coverage of each volume, and restores.
-import { ApiError, query, request } from "../api";
+import { query, request } from "../api";
 import { RestoreForm, RestoresPanel } from "../backups/restore";
 import { Rows, VolumeName } from "../backups/rows";
 import { change, Disable, SettingsForm, SettingsPanel } from "../backups/settings";
@@ -17,8 +17,6 @@ import type { Backup, BackupProgress, BackupRestore, BackupStatus, BackupVolumeS
 const pollInterval = 2_000; // the event stream does not report progress
 const path = (tail: string) => query(`v1/backups${tail}`, { namespace: namespace.value });
 
-const needsUpgrade = new ApiError("no_route", "the leader does not support backups", "Upgrade all servers first.");
-
 export function BackupsPage() {
   const { data, error } = useQuery<BackupStatus>(path("/status"), pollInterval);
   return (
@@ -27,7 +25,7 @@ export function BackupsPage() {
         <h1>Backups</h1>
         <p>Encrypted off-site copies of the state, the volumes and the imported images</p>
       </div>
-      {!data && error && <ErrorPanel error={error.code === "no_route" ? needsUpgrade : error} />}
+      {!data && error && <ErrorPanel error={error} />}
       {data && (data.Configured ? <Configured status={data} /> : <NotConfigured declined={!!data.Declined} />)}
     </>
   );

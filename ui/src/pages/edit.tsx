@@ -8,7 +8,7 @@ import { useMissingPermission } from "../auth";
 import { inRegion } from "../format";
 import { getParam, navigate, parseNamespacedID, jobURL } from "../router";
 import { Panel, ErrorPanel } from "../components/common";
-import { changesOf, Diff } from "../components/diff";
+import { Diff } from "../components/diff";
 import { Editor } from "../components/editor";
 import { Plan, fetchPlan } from "../components/plan";
 import { type Draft, saveDraft, loadSavedDraft, fetchDraft, jobSpec } from "../components/submission";
@@ -351,7 +351,7 @@ function EditConflict(p: {
           The job was updated from version {version} to {latest.Version}
           {latest.Reason ? `: ${latest.Reason}` : ""}. Your draft does not include these changes.
         </p>
-        <Diff changes={changesOf(data.Settings?.[0], data.Diffs?.[0])} />
+        <Diff changes={data.Settings?.[0] ?? []} />
         <div class="buttons">
           <button class="btn" onClick={() => p.rebase(latest.JobModifyIndex, latest.Version)}>
             Keep my draft

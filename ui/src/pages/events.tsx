@@ -38,7 +38,7 @@ const columns: Column<EventItem>[] = [
     tooltip: (e) => e.Text,
     cell: (e) => {
       const url = subjectURL(e);
-      const message = withCheckDisplayNames(e.Summary ?? e.Text); // an older server sends no summary
+      const message = withCheckDisplayNames(e.Summary ?? e.Text);
       const text = url ? <a href={url}>{message}</a> : message;
       return [e.Bad ? <Status state="failed">{text}</Status> : text, <NarrowNamespace name={e.Namespace} />];
     },

@@ -164,7 +164,6 @@ function useGrant(placeholder: string, initialPolicy: string) {
   const { data: policies = [] } = useQuery<ACLPolicyView[]>("v1/acl/policies?stale");
   const namespaces = useOverview().data?.Namespaces ?? [];
   const scoped = scopable.includes(v.policy);
-  const missing = scoped && policies.length > 0 && !policies.some((p) => p.Name === v.policy);
   const recommended = policies.find((p) => p.Name === "ci" && p.BuiltIn)?.Name; // a user's policy may have that name
   const names = new Set([v.policy, "management", ...policies.map((p) => p.Name)]);
   const fields = (expiry: string) => (
@@ -174,7 +173,6 @@ function useGrant(placeholder: string, initialPolicy: string) {
         label="Policy"
         options={[...names].sort().map((n) => [n, n === recommended ? `${n} (recommended for pipelines)` : n])}
         hint={policies.find((p) => p.Name === v.policy)?.Description}
-        problem={missing && `Upgrade the servers to use the policy ${v.policy}.`}
         {...bind("policy")}
       />
       <div class="pair">

@@ -25,12 +25,12 @@ export const variableCommand = (verb: string, v: VariableRef, args: string[] = [
 export const readItems = async (v: VariableRef, version: number) =>
   (await read<Variable>(variablePath("var", v, { version }))).data!.Items ?? {};
 
-/** Compares items with the stored ones without reading those. Returns undefined if the servers refuse or are too old. */
+/** Compares items with the stored ones without reading those. Returns undefined if the servers refuse. */
 export async function compareItems(v: VariableRef, Items: Record<string, string>) {
   try {
     return await write<VariableComparison>(variablePath("vars/compare", v), { Items });
   } catch (e) {
-    if (e instanceof ApiError && ["forbidden", "no_route"].includes(e.code)) return undefined;
+    if (e instanceof ApiError && e.code === "forbidden") return undefined;
     throw e;
   }
 }
