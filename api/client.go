@@ -28,6 +28,7 @@ type Config struct {
 	HTTPClient *http.Client // nil to let New create one
 	Dial       func(ctx context.Context, network, addr string) (net.Conn,
 		error) // nil means TCP; ignored with HTTPClient
+	Crowd bool // has no effect
 	// Authority is the PEM-encoded CA certificate that verifies an https:// address, as saved by `drover login`. If it
 	// is empty, the system's root CAs are used.
 	Authority string

@@ -24,7 +24,7 @@ type DeploymentView struct {
 	ModifyIndex       uint64
 	Recovered         bool `json:",omitempty"` // it failed, but all its allocations became healthy later
 
-	Verdict state.DeploymentVerdict `json:",omitzero"` // empty if the server is too old to derive it
+	Verdict state.DeploymentVerdict `json:",omitzero"`
 }
 
 // DeploymentGroup is the deployment status of one task group.

@@ -9,14 +9,11 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
-// A program works with those of its own feature level and of the previous one. The newer of two programs decides.
-const (
-	oldestLevel   = state.MaxLevel - 1
-	oldestRelease = "0.7.0" // the first with oldestLevel
-)
+// A client and a cluster work together if both support feature.MinLevel of the newer one, which therefore decides.
 
 // UpgradeHint is the Next of an Error that has a RequiredLevel.
 const UpgradeHint = "upgrade the cluster with `drover upgrade`, and finish with `drover upgrade finalize`"
@@ -33,12 +30,12 @@ func AnswerLevel(response, request http.Header) *Error {
 	}
 
 	response.Set(HeaderLevel, strconv.Itoa(state.MaxLevel))
-	if level >= oldestLevel {
+	if level >= feature.MinLevel {
 		return nil
 	}
-	return NewError(CodeInvalid, "install drover "+oldestRelease+" or newer on this machine",
+	return NewError(CodeInvalid, "install drover "+feature.MinRelease+" or newer on this machine",
 		"this client is too old for the cluster: it supports feature level %d, and the cluster needs %d or higher",
-		level, oldestLevel)
+		level, feature.MinLevel)
 }
 
 // do is like send, but says so if the cluster is too old for this client or for the request.
@@ -65,7 +62,7 @@ func (c *Client) do(ctx context.Context, x apiCall) (*http.Response, error) {
 // mayBeTooOld reports whether a response is from an agent that states no supported level.
 func mayBeTooOld(h http.Header) bool {
 	level, _ := strconv.Atoi(h.Get(HeaderLevel)) // 0 if the header is absent
-	return h.Get(HeaderAgent) != "" && level < oldestLevel
+	return h.Get(HeaderAgent) != "" && level < feature.MinLevel
 }
 
 // explainRefusal replaces the error of a request that an agent may not have understood, if the cluster's level is why.
@@ -111,15 +108,15 @@ func isTooOld(info *AccessInfo) bool {
 	if info == nil {
 		return false
 	}
-	isNew := info.Level == 1 && info.PendingLevel >= oldestLevel // its first leader is about to raise the level
-	return info.Level < oldestLevel && !isNew
+	isNew := info.Level == 1 && info.PendingLevel >= feature.MinLevel // its first leader is about to raise the level
+	return info.Level < feature.MinLevel && !isNew
 }
 
 func errClusterTooOld(info *AccessInfo) *Error {
-	next := "use drover " + oldestRelease + " to upgrade the cluster to that version, and to finalize the upgrade"
-	if info.PendingLevel >= oldestLevel {
-		next = "use drover " + oldestRelease + " to finish the cluster's upgrade with `drover upgrade finalize`"
+	next := "use drover " + feature.MinRelease + " to upgrade the cluster to that version, and to finalize the upgrade"
+	if info.PendingLevel >= feature.MinLevel {
+		next = "use drover " + feature.MinRelease + " to finish the cluster's upgrade with `drover upgrade finalize`"
 	}
 	return NewError(CodeConflict, next,
-		"the cluster is too old for this client, which needs feature level %d or higher", oldestLevel)
+		"the cluster is too old for this client, which needs feature level %d or higher", feature.MinLevel)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -47,8 +48,8 @@ func (a *releasedAgent) client(t *testing.T) *Client {
 func TestClusterThatIsTooOld(t *testing.T) {
 	for want, info := range map[string]AccessInfo{
 		"to upgrade the cluster":    {},
-		"to finalize the upgrade":   {Level: oldestLevel - 1},
-		"`drover upgrade finalize`": {Level: oldestLevel - 1, PendingLevel: oldestLevel},
+		"to finalize the upgrade":   {Level: feature.MinLevel - 1},
+		"`drover upgrade finalize`": {Level: feature.MinLevel - 1, PendingLevel: feature.MinLevel},
 	} {
 		c := (&releasedAgent{AccessInfo: info}).client(t)
 		_, _, known := c.Job(t.Context(), "web", QueryOptions{})
@@ -66,7 +67,7 @@ func TestClusterThatIsTooOld(t *testing.T) {
 }
 
 func TestClusterOfThePreviousLevel(t *testing.T) {
-	for _, info := range []AccessInfo{{Level: oldestLevel}, {Level: 1, PendingLevel: oldestLevel}} {
+	for _, info := range []AccessInfo{{Level: feature.MinLevel}, {Level: 1, PendingLevel: feature.MinLevel}} {
 		agent := &releasedAgent{AccessInfo: info}
 		c := agent.client(t)
 		for range 2 {
@@ -85,8 +86,8 @@ func TestClusterOfThePreviousLevel(t *testing.T) {
 
 func TestClientThatIsTooOld(t *testing.T) {
 	for level, refused := range map[string]bool{
-		"": false, strconv.Itoa(oldestLevel): false, strconv.Itoa(state.MaxLevel + 1): false,
-		strconv.Itoa(oldestLevel - 1): true,
+		"": false, strconv.Itoa(feature.MinLevel): false, strconv.Itoa(state.MaxLevel + 1): false,
+		strconv.Itoa(feature.MinLevel - 1): true,
 	} {
 		response := http.Header{}
 		err := AnswerLevel(response, http.Header{HeaderLevel: {level}})

@@ -98,7 +98,7 @@ type PollResponse struct {
 	LeaderID          string        // empty if there is no leader
 	LeaderAddr        string        // the leader's peer address
 	LeasePeriod       time.Duration // poll at least this often
-	Gather            time.Duration `json:",omitempty"` // how long to collect reports; set by older servers
+	Gather            time.Duration `json:",omitempty"` // unused
 	Sites             bool          `json:",omitempty"` // the node must poll node-protocol.calls
 	Later             bool          `json:",omitempty"` // instructions follow in a later response
 	Register          bool          // the node is unknown or down: register again

@@ -1,5 +1,5 @@
 // Actions on a job.
-import { query, read, request, write } from "../api";
+import { ApiError, query, read, request, write } from "../api";
 import { useMissingPermission } from "../auth";
 import { jobCommand, jobPath, namespaceFlag } from "../jobs/address";
 import { Dispatch } from "../jobs/dispatch";

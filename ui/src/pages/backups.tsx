@@ -1,5 +1,5 @@
 // The off-site backups, the coverage of each volume, and restores.
-import { query, request } from "../api";
+import { ApiError, query, request } from "../api";
 import { RestoreForm, RestoresPanel } from "../backups/restore";
 import { Rows, VolumeName } from "../backups/rows";
 import { change, Disable, SettingsForm, SettingsPanel } from "../backups/settings";

@@ -13,7 +13,9 @@ func TestChangesEnableFailFast(t *testing.T) {
 		step := func(s settings, want string) {
 			t.Helper()
 			s.Task = old.Job.TaskGroups[0].Tasks[0].Name
-			req := deploy.JobGenerateRequest{Settings: s, Job: old.Job, Submission: old.Submission, Level: state.MaxLevel}
+			req := deploy.JobGenerateRequest{
+				Settings: s, Job: old.Job, Submission: old.Submission, Level: state.MaxLevel,
+			}
 			next, err := Generate(req, jobspecs.SubmissionParser(nil))
 			if err != nil {
 				t.Fatal(err)
