@@ -48,13 +48,6 @@ func IsRelease(j *state.Job) bool {
 	})
 }
 
-// UsesExtension is like IsRelease, but also counts x-drover on the volumes of a project.
-func UsesExtension(j *state.Job) bool {
-	return IsRelease(j) || slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
-		return g.Update.Snapshot != nil
-	})
-}
-
 // FollowsOthers reports whether a group starts after other groups of its job.
 func FollowsOthers(g state.TaskGroup) bool {
 	return slices.ContainsFunc(g.DependsOn, func(d state.Dependency) bool { return d.Ordered })

@@ -102,7 +102,7 @@ func (s *secretChange) plan(ctx context.Context, c *api.Client, update bool) err
 	}
 
 	switch {
-	case errors.Is(err, api.ErrForbidden), s.unreadable && update && !s.compose:
+	case errors.Is(err, api.ErrForbidden), s.unreadable && update:
 		return s.denied(state.VariableRead)
 	case err != nil:
 		return err
@@ -227,7 +227,7 @@ func (all secretChanges) write(ctx context.Context, c *api.Client) error {
 
 func (s *secretChange) write(ctx context.Context, c *api.Client) error {
 	w := api.WriteOptions{Namespace: s.namespace}
-	if s.unreadable || s.compared {
+	if s.compared {
 		v, err := c.PatchVariable(ctx, s.path, s.patch(), &s.readIndex, w)
 		if err == nil {
 			s.writtenIndex = v.ModifyIndex
@@ -250,7 +250,7 @@ func (s *secretChange) patch() api.VariablePatch {
 	return p
 }
 
-// revert restores an unreadable variable from its history, unless it has changed since it was written.
+// revert restores a compared variable from its history, unless it has changed since it was written.
 func (s *secretChange) revert(ctx context.Context, c *api.Client) error {
 	history, _, err := c.VariableHistory(ctx, s.path, api.QueryOptions{Namespace: s.namespace})
 	if err != nil {
@@ -277,7 +277,7 @@ func (all secretChanges) undo(ctx context.Context, c *api.Client) error {
 		case s.writtenIndex == 0:
 		case s.readIndex == 0:
 			_, err = c.DeleteVariable(ctx, s.path, &s.writtenIndex, w)
-		case s.unreadable, s.compared:
+		case s.compared:
 			err = s.revert(ctx, c)
 		default:
 			_, err = c.PutVariable(ctx, s.path, s.before, &s.writtenIndex, w)
@@ -326,8 +326,6 @@ func (all secretChanges) print(a *cli.App, dryRun bool) {
 	for _, s := range all {
 		name := humanize.UpperFirst(s.String())
 		switch {
-		case s.unreadable && s.compose:
-			fmt.Fprintf(a.Out, "%s %s written without comparing: the token may not read it.\n", name, verb)
 		case s.unreadable:
 			fmt.Fprintf(a.Out, "%s is kept without comparing or adding items: the token may not read it.\n", name)
 		case !s.needsWrite():

@@ -149,7 +149,7 @@ func (r *GitRun) checkSecrets(secrets secretChanges) error {
 		case len(s.kept) > 0: // a user may have added them
 			r.addWarning(fmt.Sprintf("%s keeps %s, which its Secret lacks; to remove such items, follow with "+
 				"`-- --update-secrets`", s, strings.Join(s.kept, ", ")))
-		case s.unreadable && !s.compose:
+		case s.unreadable:
 			r.addWarning(fmt.Sprintf("%s is not updated, because the stack's policy may not read it", s))
 		}
 	}

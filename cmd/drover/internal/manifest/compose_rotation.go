@@ -15,9 +15,6 @@ func (s *secretChange) rotates() bool {
 	return s.compose && len(changed) > 0
 }
 
-// mayRotate is like rotates, but also holds if the token cannot tell.
-func (s *secretChange) mayRotate() bool { return s.rotates() || s.compose && s.unreadable }
-
 // checkRotation refuses to change passwords together with an update that is not expected to start. The running services
 // would restart with passwords that are meant for their successors.
 func (s *jobSet) checkRotation(plan *api.ApplyPlanResponse) error {
@@ -30,13 +27,13 @@ func (s *jobSet) checkRotation(plan *api.ApplyPlanResponse) error {
 
 		for _, pin := range s.pins[i] {
 			isNew := slices.ContainsFunc(view.Diff, func(d state.DiffLine) bool { return d.New == pin.Image })
-			if isNew && pin.Digest == "" && slices.ContainsFunc(s.secrets, (*secretChange).mayRotate) {
+			if isNew && pin.Digest == "" && slices.ContainsFunc(s.secrets, (*secretChange).rotates) {
 				return fmt.Errorf(refusal, "the image "+pin.Image+" cannot be resolved",
 					"Fix its name or its registry. To apply the project anyway, add --no-pin")
 			}
 		}
 		for _, g := range view.Groups {
-			if g.Unplaced > 0 && slices.ContainsFunc(s.secrets, (*secretChange).mayRotate) {
+			if g.Unplaced > 0 && slices.ContainsFunc(s.secrets, (*secretChange).rotates) {
 				return fmt.Errorf(refusal, g.TaskGroup+" cannot be placed",
 					"Fix the cause, which --dry-run shows, or apply the passwords and the other changes separately")
 			}
