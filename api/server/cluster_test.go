@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
@@ -93,6 +94,7 @@ func runClusterWith(t *testing.T, secure bool, f func(t *testing.T, h *testClust
 		}
 		h.apply(state.InitCluster{ClusterID: "cluster-1", Time: 1})
 		h.apply(state.Lead{NodeID: "s1", Time: 2})
+		h.apply(state.RaiseLevel{Term: testTerm, Level: feature.MinLevel})
 		f(t, h)
 	})
 }

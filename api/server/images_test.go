@@ -32,7 +32,6 @@ func testImage() *state.Image {
 
 func (h *testCluster) importTestImage() {
 	h.t.Helper()
-	h.must(state.RaiseLevel{Term: testTerm, Level: 2})
 	h.must(state.UpsertImage{Image: testImage()})
 	h.must(state.HoldImages{NodeID: "n1", Boot: 1, Digests: []string{testDigest()}})
 }
