@@ -280,18 +280,18 @@ func (l *Link) restoreGeneration() uint64 {
 	return l.session.restore
 }
 
+// ClusterLevel returns the cluster's feature level as of the last poll, or 0 before the first.
+func (l *Link) ClusterLevel() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.level
+}
+
 // hasPolled reports whether a server has answered a poll since the agent started.
 func (l *Link) hasPolled() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.session.first
-}
-
-// clusterLevel returns the cluster's feature level as of the last poll.
-func (l *Link) clusterLevel() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.level
 }
 
 // Keyring returns the version of the cluster's keyring as of the last poll, or 0 if there is none.

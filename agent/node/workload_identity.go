@@ -22,6 +22,3 @@ func (c *Client) signIdentity(ctx context.Context, allocID, task, name string) (
 
 // TaskListener returns the connections that tasks make to their API sockets, or nil on a simulated node.
 func (c *Client) TaskListener() net.Listener { return c.runner.TaskListener() }
-
-// ClusterLevel returns the cluster's feature level, or 0 before the node has reached a server.
-func (c *Client) ClusterLevel() int { return c.clusterLevel() }

@@ -57,7 +57,7 @@ func (h *History) Observe(p *state.ScalingPolicy, count int, s Sample) {
 	}
 	var e estimate
 	h.targets = nil
-	for _, n := range h.needs(p, &s) {
+	for _, n := range h.targetNeeds(p, &s) {
 		h.targets = append(h.targets, n.status)
 		if e.reason == "" || n.count > e.low {
 			e.low, e.reason = n.count, n.status.Text

@@ -66,8 +66,8 @@ type need struct {
 	status state.TargetStatus
 }
 
-// needs returns the need of each target that has measurements.
-func (h *History) needs(p *state.ScalingPolicy, s *Sample) (all []need) {
+// targetNeeds returns the need of each target that has measurements.
+func (h *History) targetNeeds(p *state.ScalingPolicy, s *Sample) (all []need) {
 	allocs := float64(max(1, s.Measured+s.Missing))
 	measured := float64(s.Measured)
 	if p.CPU > 0 && s.Measured > 0 {

@@ -140,7 +140,7 @@ func (p *Planner) destination(u *directoryUnit) *state.Node {
 
 	target, _ := p.chooseTarget(u.unit, p.targetsOf(u.unit))
 	if target != nil {
-		p.used[target.ID] += needs(target.ID, u.volumes...)
+		p.used[target.ID] += addedMB(target.ID, u.volumes...)
 	}
 	return target
 }

@@ -36,7 +36,7 @@ func (p *Planner) drainObstacle(u *unit) string {
 	if cmd == nil && obstacle == "" { // it moves when its batch allocations have finished
 		target, why := p.chooseTarget(u, p.targetsOf(u))
 		if target != nil {
-			p.used[target.ID] += needs(target.ID, u.volumes...)
+			p.used[target.ID] += addedMB(target.ID, u.volumes...)
 		}
 		obstacle = why
 	}

@@ -137,7 +137,7 @@ func (p *Planner) moveToFit(u *unit) *state.ChangePoolVolumes {
 	if target == nil {
 		return nil
 	}
-	p.used[target.ID] += needs(target.ID, u.volumes...)
+	p.used[target.ID] += addedMB(target.ID, u.volumes...)
 	return p.command(state.PoolStartMove, target.ID, state.MoveToFit, u.volumes...)
 }
 
@@ -177,6 +177,6 @@ func (p *Planner) relocate(u *unit) (cmd *state.ChangePoolVolumes, outlook strin
 	if target == nil {
 		return nil, "It has no data yet, but cannot be created elsewhere: " + obstacle + "."
 	}
-	p.used[target.ID] += needs(target.ID, u.volumes...)
+	p.used[target.ID] += addedMB(target.ID, u.volumes...)
 	return p.command(state.PoolRelocate, target.ID, "", u.volumes...), ""
 }

@@ -47,7 +47,7 @@ func (p *Planner) advanceMove(u *unit) *state.ChangePoolVolumes {
 	case p.fault(u) != "" || target.Status != state.NodeStatusReady: // a node that is only disconnected may return
 	case u.converting():
 	case len(rest) > 0:
-		p.used[move.To] += needs(move.To, rest...)
+		p.used[move.To] += addedMB(move.To, rest...)
 		return p.command(state.PoolStartMove, move.To, state.MoveFollows, rest...)
 	case len(syncing) > 0:
 		if len(u.following) == 0 && caughtUp(syncing) && p.mayStop(u) {
@@ -171,7 +171,7 @@ func (p *Planner) drain(u *unit) (cmd *state.ChangePoolVolumes, obstacle string)
 	if target == nil {
 		return nil, obstacle
 	}
-	p.used[target.ID] += needs(target.ID, u.volumes...)
+	p.used[target.ID] += addedMB(target.ID, u.volumes...)
 	return p.command(state.PoolStartMove, target.ID, state.MoveByDrain, u.volumes...), ""
 }
 

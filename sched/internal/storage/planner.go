@@ -145,8 +145,8 @@ func (p *Planner) copyOn(v *state.Volume, nodeID string) state.CopyState {
 	return p.snap.CopyState(v, v.Pool.Member(nodeID), p.now)
 }
 
-// needs returns the MiB that a node must reserve to become a member of the volumes.
-func needs(nodeID string, volumes ...*state.Volume) (mb int64) {
+// addedMB returns the MiB that a node must reserve to become a member of the volumes.
+func addedMB(nodeID string, volumes ...*state.Volume) (mb int64) {
 	for _, v := range volumes {
 		if v.Pool.Member(nodeID) == nil {
 			mb += v.Pool.CapacityMB
@@ -164,7 +164,7 @@ func (p *Planner) poolRejection(n *state.Node, volumes ...*state.Volume) string 
 		return "node is ineligible"
 	case n.HasCondition(state.ConditionDiskFailing):
 		return "node cannot write to its disk"
-	case n.HasCondition(state.ConditionPeerPortBlocked) && needs(n.ID, volumes...) > 0:
+	case n.HasCondition(state.ConditionPeerPortBlocked) && addedMB(n.ID, volumes...) > 0:
 		return "node cannot be reached on its peer port"
 	case slices.ContainsFunc(volumes, func(v *state.Volume) bool {
 		m := v.Pool.Member(n.ID)
@@ -174,7 +174,7 @@ func (p *Planner) poolRejection(n *state.Node, volumes ...*state.Volume) string 
 	case p.failedDisks[n.ID]:
 		return "the disk of its storage pool has failed"
 	}
-	if trouble := Trouble(n, needs(n.ID, volumes...), p.used[n.ID]); trouble != nil {
+	if trouble := Trouble(n, addedMB(n.ID, volumes...), p.used[n.ID]); trouble != nil {
 		return trouble.Text
 	}
 	return ""

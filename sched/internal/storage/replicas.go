@@ -43,7 +43,7 @@ func (p *Planner) tendReplicas(u *unit, v *state.Volume) *state.ChangePoolVolume
 	})
 	if worst > gradeSuitable && len(failing) <= 2*wanted {
 		if n, _ := p.chooseReplica(u, v, worst); n != nil {
-			p.used[n.ID] += needs(n.ID, v)
+			p.used[n.ID] += addedMB(n.ID, v)
 			return p.command(state.PoolAddReplica, n.ID, "", v)
 		}
 	}

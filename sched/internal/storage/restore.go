@@ -197,7 +197,7 @@ func (p restorePlacement) place(n *state.Node) state.Command {
 
 	pooled, diskMB := p.sizes(spaceOf)
 	p.incomingMB[n.ID] += diskMB
-	p.used[n.ID] += needs(n.ID, pooled...)
+	p.used[n.ID] += addedMB(n.ID, pooled...)
 	p.placer.Reserve(p.u.waiting(p.snap), n.ID)
 	return cmd
 }
