@@ -8,6 +8,8 @@ cd "$(dirname "$0")/.."
 
 # The newest release is enough, because each was compared with the one before it.
 base=${1-6b5ec361a}
+# The methods that CHANGELOG.md names as removed since that release.
+announced='\.(AtLevel|Calm)( on a value)?: removed$'
 
 if ! commit=$(git rev-parse --quiet --verify "$base^{commit}"); then
   echo "apidiff: cannot compare with commit $base: it is not in this repository." >&2
@@ -19,7 +21,7 @@ release=$(mktemp -d)
 trap 'rm -rf "$release"' EXIT
 git archive "$commit" go.mod go.sum api state internal | tar -x -C "$release"
 
-changes=$(go run ./internal/testing/typecheck api "$release" .) || exit 2
+changes=$(go run ./internal/testing/typecheck api "$release" . | sed -E "/$announced/d") || exit 2
 if [ -n "$changes" ]; then
   echo "Incompatible changes to the Go API since $base:"
   echo "$changes"

@@ -69,6 +69,9 @@ const (
 	// ConditionHostNetworkLost means that allocations have ports in a host network, which is the subject, in which
 	// their node no longer has an address.
 	ConditionHostNetworkLost ConditionCode = "HostNetworkLost"
+	// ConditionPortsNotMoved means that allocations have ports at a former address of their node. It occurs only in
+	// the stored data of earlier releases.
+	ConditionPortsNotMoved ConditionCode = "PortsNotMoved"
 	// ConditionRequestsLimited means that an agent refuses requests beyond a share. The subject is the client's
 	// namespace, if it has one.
 	ConditionRequestsLimited ConditionCode = "RequestsLimited"
