@@ -96,25 +96,17 @@ func (d doctor) compareClock(ctx context.Context, t probeTarget) (f api.Finding,
 			return f, err
 		case t.id != "" && pong.NodeID != t.id:
 			return f, fmt.Errorf("another node responds at %s", site.Describe(t.rpc))
-		case pong.Date == 0:
-			return api.Finding{Check: preflight.NameSkew, Status: api.FindingSkipped, Message: olderAgent}, nil
 		}
 		f = preflight.CheckSkew(time.Unix(0, pong.Date).Sub(sent.Add(half)), half, d.cfg.Name)
 	}
 	return f, nil
 }
 
-const olderAgent = "the node runs an older version of Drover"
-
 func skipReason(err error) string {
-	var e *api.Error
-	switch {
-	case !errors.As(err, &e):
-		return err.Error()
-	case e.Code == api.CodeNoRoute:
-		return olderAgent
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return e.Message
 	}
-	return e.Message
+	return err.Error()
 }
 
 // probeUDP tests a UDP port. rpcErr is non-nil if the member's agent cannot be reached by RPC.

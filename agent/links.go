@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
@@ -67,7 +66,7 @@ func (l links) interval(failing bool) time.Duration {
 // testers returns some of the other live servers, or workers if this is the only one.
 func (l links) testers() []gossip.Member {
 	unsuitable := func(m gossip.Member) bool {
-		return m.ID == l.NodeID() || m.Status != gossip.Alive || m.Level < feature.DialBack
+		return m.ID == l.NodeID() || m.Status != gossip.Alive
 	}
 	all := slices.DeleteFunc(l.members.AliveServers(), unsuitable)
 	if len(all) == 0 && l.server != nil {

@@ -170,10 +170,6 @@ func (a *Agent) identifyPeer(ctx context.Context, addr string) (string, error) {
 func (a *Agent) checkTransfer(ctx context.Context, req *api.DataTransferRequest) (allowed bool, err error) {
 	err = a.peers.Each(ctx, func(ctx context.Context, server *api.Client) error {
 		got, err := server.CheckTransfer(ctx, req)
-		if e := new(api.Error); errors.As(err, &e) && e.Code == api.CodeNoRoute {
-			allowed = true // feature level 3 lets every member read, and migrations must work during an upgrade
-			return nil
-		}
 		allowed = err == nil && got.Allowed
 		return err
 	})

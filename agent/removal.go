@@ -99,8 +99,8 @@ func (a *Agent) queryRemoved(ctx context.Context, ids ...string) (map[string]api
 // checkRemoved reports whether this node was removed and records the status.
 func (a *Agent) checkRemoved(ctx context.Context) (bool, error) {
 	nodes, err := a.queryRemoved(ctx, a.self.id.NodeID)
-	if errors.Is(err, &api.Error{Code: api.CodeNoRoute}) || errors.Is(err, api.ErrForbidden) || a.IsLeader() {
-		return false, nil // servers at feature level 3 do not report removals
+	if errors.Is(err, api.ErrForbidden) || a.IsLeader() {
+		return false, nil
 	}
 	status, removed := nodes[a.self.id.NodeID]
 	if removed {

@@ -25,7 +25,6 @@ import (
 	"github.com/drover-io/drover/agent/internal/sitemembers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -106,16 +105,6 @@ func (a *Agent) keepDatacenter() string {
 			"datacenter", kept, "site", site.Name(a.cfg.Site))
 	}
 	return kept
-}
-
-// checkKeptDatacenter returns an error if a binary with the given feature level would rename the node's datacenter.
-func (a *Agent) checkKeptDatacenter(level int) error {
-	known := a.sites.known.Load()
-	if level >= feature.KeptDatacenter || known == nil || known.Datacenter == "" || a.initialCfg.SetsDatacenter() {
-		return nil
-	}
-	return fmt.Errorf("that version would rename the node's datacenter after its site; restart the agent with --dc %s "+
-		"first", known.Datacenter)
 }
 
 // saveSite writes siteFile if its content has changed.

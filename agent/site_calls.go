@@ -3,8 +3,6 @@ package agent
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,7 +10,6 @@ import (
 	"github.com/drover-io/drover/agent/internal/sitemembers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/network/site"
 )
 
 const (
@@ -24,26 +21,12 @@ const (
 
 // pollCalls opens the connections that the servers request, until ctx is canceled.
 func (a *Agent) pollCalls(ctx context.Context) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-
 	p := &a.sites.poller
 	p.Fallback, p.Request, p.Connect = a.serverAddrs, a.callsRequest, a.callBack
 	p.Send = func(ctx context.Context, addr string, req *api.CallsRequest) (*api.CallsResponse, error) {
-		resp, err := a.peers.Server(addr).NodeCalls(ctx, req)
-
-		// Such a server would register the node without its location.
-		e := new(api.Error)
-		tooOld := errors.As(err, &e) && e.Code == api.CodeNoRoute
-		if tooOld && !a.cfg.Location().IsZero() && len(a.sites.known.Load().Servers) == 0 {
-			fail(fmt.Errorf("the server at %s does not support sites: upgrade it, or restart this agent with %s", addr,
-				site.Location{}.Flags()))
-		}
-		return resp, err
+		return a.peers.Server(addr).NodeCalls(ctx, req)
 	}
-
-	_ = p.Run(ctx) // returns only ctx.Err()
-	return context.Cause(ctx)
+	return p.Run(ctx)
 }
 
 func (a *Agent) callsRequest() *api.CallsRequest {

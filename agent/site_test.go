@@ -1,10 +1,6 @@
 package agent
 
-import (
-	"testing"
-
-	"github.com/drover-io/drover/agent/config"
-)
+import "testing"
 
 func TestLinksKeepAnAddressThatIsConfiguredForTheAPI(t *testing.T) {
 	for _, c := range []struct {
@@ -20,20 +16,6 @@ func TestLinksKeepAnAddressThatIsConfiguredForTheAPI(t *testing.T) {
 		a.cfg.PublicAddress, a.cfg.Server.Enabled = "203.0.113.7", c.server
 		if got := a.externalAddr(); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
-		}
-	}
-}
-
-func TestRollbackMustNotRenameTheDatacenter(t *testing.T) {
-	for _, c := range []struct {
-		level            int
-		kept, configured string
-		refused          bool
-	}{{5, "house", "dc1", true}, {6, "house", "dc1", false}, {5, "", "dc1", false}, {5, "house", "house", false}} {
-		a := &Agent{initialCfg: config.Config{Datacenter: c.configured}}
-		a.sites.known.Store(&savedSite{Datacenter: c.kept})
-		if err := a.checkKeptDatacenter(c.level); (err != nil) != c.refused {
-			t.Errorf("%+v: got %v", c, err)
 		}
 	}
 }

@@ -16,18 +16,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// upgradeSnapshotFile, in a server's data directory, has the state from before the latest upgrade.
-	upgradeSnapshotFile = "before-upgrade.snap"
-	// downloadStallTimeout is how long the download of an upgrade's file may make no progress.
-	downloadStallTimeout = 20 * time.Second
-)
+// downloadStallTimeout is how long the download of an upgrade's file may make no progress.
+const downloadStallTimeout = 20 * time.Second
 
 // runInstaller carries out the leader's orders for an upgrade until ctx is canceled or the agent must restart.
 func (a *Agent) runInstaller(ctx context.Context) error {
 	return a.opts.Installer.Run(ctx, upgrade.Agent{
 		Server: a.server != nil, Ready: a.checkReady, Failing: a.failingSubsystems,
-		Download: a.downloadUpgradeFile, SaveSnapshot: a.saveUpgradeSnapshot, CheckLevel: a.checkKeptDatacenter,
+		Download: a.downloadUpgradeFile, SaveSnapshot: a.saveUpgradeSnapshot,
 	})
 }
 
@@ -119,6 +115,6 @@ func (a *Agent) saveUpgradeSnapshot() error {
 	if err := a.checkReady(); err != nil {
 		return err
 	}
-	path := filepath.Join(a.cfg.DataDir, upgradeSnapshotFile)
+	path := filepath.Join(a.cfg.DataDir, upgrade.SnapshotFile)
 	return atomicfile.WriteFunc(path, atomicfile.Options{Sync: true}, a.server.Store().Snapshot().Backup)
 }

@@ -68,6 +68,9 @@ type Config struct {
 	SnapshotInterval time.Duration // how often to check whether a snapshot is due
 	// SnapshotBytes is the log growth that triggers a snapshot. Each command counts as its size plus 512 bytes.
 	SnapshotBytes int64
+	// SnapshotAfter reports whether a command makes a snapshot due, however little the log has grown. It is called for
+	// every command that is applied, and may be nil.
+	SnapshotAfter func(command []byte) bool
 	TrailingLogs  uint64 // maximum number of entries retained after a snapshot, for lagging followers
 	TrailingBytes int    // maximum total size of those entries
 	SnapshotsKept int    // number of snapshot files to retain

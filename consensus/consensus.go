@@ -73,7 +73,8 @@ func open(cfg Config) (*Consensus, error) {
 	}
 	log := cfg.Logger.Named("raft")
 	cfg.Logger = log
-	c := &Consensus{cfg: cfg, log: log, fsm: &fsmAdapter{fsm: cfg.FSM}, opened: time.Now(),
+	c := &Consensus{cfg: cfg, log: log, fsm: &fsmAdapter{fsm: cfg.FSM, snapshotAfter: cfg.SnapshotAfter},
+		opened:      time.Now(),
 		subscribers: map[chan struct{}]struct{}{}}
 	c.bootstrapped = make(chan struct{}, 1)
 	c.closing, c.cancel = context.WithCancelCause(context.Background())

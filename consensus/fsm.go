@@ -18,9 +18,10 @@ const appliedPoll = 20 * time.Millisecond
 // fsmAdapter adapts an FSM to raft.BatchingFSM and tracks the applied index. Raft's own applied index also counts
 // entries that are only queued for the FSM.
 type fsmAdapter struct {
-	fsm     FSM
-	applied atomic.Uint64
-	growth  logGrowth
+	fsm           FSM
+	snapshotAfter func(command []byte) bool // may be nil
+	applied       atomic.Uint64
+	growth        logGrowth
 
 	mu   sync.Mutex
 	wake chan struct{} // closed when applied next changes; nil if there are no waiters
@@ -46,6 +47,9 @@ func (m *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
 		commands := splitCommands(l)
 		for _, data := range commands {
 			m.growth.add(len(data))
+			if m.snapshotAfter != nil && m.snapshotAfter(data) {
+				m.growth.requireSnapshot()
+			}
 			entries = append(entries, Committed{Index: l.Index, Term: l.Term, Data: data})
 		}
 		counts[i] = len(commands)

@@ -19,12 +19,20 @@ type logGrowth struct {
 	total        int64 // size of all applied entries
 	snapshotted  int64 // part of total that the last snapshot covers
 	snapshotSize int64 // size of the last snapshot; 0 if unknown
+	required     int64 // part of total that a snapshot must cover
 }
 
 func (g *logGrowth) add(bytes int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.total += int64(bytes) + entryOverhead
+}
+
+// requireSnapshot makes a snapshot due until one covers the entries that have been added.
+func (g *logGrowth) requireSnapshot() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.required = g.total
 }
 
 func (g *logGrowth) current() int64 {
@@ -47,12 +55,12 @@ func (g *logGrowth) recordRestore() {
 	g.snapshotted = g.total
 }
 
-// snapshotDue reports whether the log has grown by at least threshold and by at least the size of the last snapshot.
-// The second condition avoids rewriting a large state for few changes.
+// snapshotDue reports whether a snapshot is required, or the log has grown by at least threshold and by at least the
+// size of the last snapshot. The last condition avoids rewriting a large state for few changes.
 func (g *logGrowth) snapshotDue(threshold int64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.total-g.snapshotted >= max(threshold, g.snapshotSize)
+	return g.snapshotted < g.required || g.total-g.snapshotted >= max(threshold, g.snapshotSize)
 }
 
 // SnapshotError returns why the snapshot that is due cannot be taken, or nil. The log grows until one succeeds.

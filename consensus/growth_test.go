@@ -47,6 +47,31 @@ func TestSnapshotDue(t *testing.T) {
 	}
 }
 
+func TestSnapshotAfterACommand(t *testing.T) {
+	m := &fsmAdapter{fsm: new(journal), snapshotAfter: func(command []byte) bool { return string(command) == "raise" }}
+	isDueAfter := func(index uint64, command string) bool {
+		m.Apply(&raft.Log{Index: index, Type: raft.LogCommand, Data: []byte(command)})
+		return m.growth.snapshotDue(1 << 20)
+	}
+
+	if isDueAfter(1, "other") {
+		t.Error("due after an ordinary command")
+	}
+	before := m.growth.current()
+	if !isDueAfter(2, "raise") {
+		t.Error("not due after the command")
+	}
+
+	m.growth.recordSnapshot(before, 1)
+	if !isDueAfter(3, "other") {
+		t.Error("not due after a snapshot that lacks the command")
+	}
+	m.growth.recordSnapshot(m.growth.current(), 1)
+	if isDueAfter(4, "other") {
+		t.Error("still due after a snapshot that has the command")
+	}
+}
+
 // memoryLog is an in-memory log store that records deletions.
 type memoryLog struct {
 	*raft.InmemStore

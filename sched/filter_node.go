@@ -5,6 +5,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
@@ -21,6 +22,8 @@ func (statusFilter) rejects(_ *groupSpec, n *candidateNode) []reason {
 		return []reason{badStatus{n.node.Status}}
 	case n.node.HasCondition(state.ConditionDiskFailing):
 		return []reason{failingDisk{}}
+	case n.node.Level < feature.MinLevel: // it would ignore settings of the job
+		return []reason{oldAgent{}}
 	}
 	return nil
 }
@@ -31,6 +34,14 @@ func (failingDisk) filter() string         { return filterStatus }
 func (failingDisk) text(*groupSpec) string { return "node cannot write to its disk" }
 func (failingDisk) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return "repair the disks of nodes", len(nodes)
+}
+
+type oldAgent struct{}
+
+func (oldAgent) filter() string         { return filterStatus }
+func (oldAgent) text(*groupSpec) string { return "node's agent is too old" }
+func (oldAgent) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return "upgrade the agents of nodes", len(nodes)
 }
 
 type removedNode struct{}

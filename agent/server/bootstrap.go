@@ -65,6 +65,9 @@ func (s *Server) initialServers(ctx context.Context, expect int) ([]consensus.Se
 		if m.Tags.Bootstrapped {
 			return nil, "server " + m.Tags.Name + " already has a Raft log: waiting to join its cluster"
 		}
+		if err := checkAgentLevel("server "+m.Tags.Name, m.Tags.Level); err != nil {
+			return nil, err.Error()
+		}
 		all = append(all, consensus.Server{ID: m.Tags.ID, Addr: m.Tags.PeerAddr})
 	}
 	if len(all) != expect {

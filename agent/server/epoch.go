@@ -51,10 +51,10 @@ func (t *term) warnOnce(key, message string, args ...any) {
 	}
 }
 
-// initEpoch assigns the cluster a random epoch as soon as the feature level allows it.
+// initEpoch assigns the cluster a random epoch if it has none.
 func (t *term) initEpoch(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
-	if snap.Level() < 2 || snap.Epoch() != "" {
+	if snap.Epoch() != "" {
 		return nil
 	}
 	epoch, err := newEpoch()
@@ -174,11 +174,7 @@ func (s *Server) confirmsHistory(ctx context.Context, t gossip.Tags) bool {
 	ctx, cancel := context.WithTimeout(ctx, staleAfter)
 	defer cancel()
 	got, err := s.peers.Server(t.PeerAddr).Progress(ctx)
-	if err != nil || got.NodeID != t.ID {
-		return false
-	}
-	const reportsHistory = 4 // first feature level whose response includes the history
-	return got.Level < reportsHistory || got.Epoch == t.Epoch && got.Generation == t.Generation
+	return err == nil && got.NodeID == t.ID && got.Epoch == t.Epoch && got.Generation == t.Generation
 }
 
 // leaveStaleCluster shuts down Raft until this server is restarted with an empty log. With its old log it could form a

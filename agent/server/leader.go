@@ -101,6 +101,9 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	}
 	// All earlier entries are applied now, and may contain newer timestamps.
 	clock.advance(s.store.Snapshot().LatestTime())
+	if err := t.reachMinLevel(ctx); err != nil {
+		return fmt.Errorf("start term %d: %w", number, err)
+	}
 	t.fencing = fencing.NewTable(time.Now())
 	if err := t.syncDates(ctx); err != nil {
 		return fmt.Errorf("start term %d: %w", number, err)

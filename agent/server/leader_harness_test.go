@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,6 +32,9 @@ type testLeader struct {
 	t       *testing.T
 	network *simnet.Net
 	gossip  *fakeGossip
+
+	mu      sync.Mutex
+	applied [][]byte // by any server
 }
 
 type fakeGossip struct {
@@ -59,9 +64,27 @@ func (s simulatedTransport) Dial(addr raft.ServerAddress, timeout time.Duration)
 	return s.host.Dial(ctx, string(addr))
 }
 
-type discardingFSM struct{ *fsm }
+// recordingFSM records the commands instead of applying them.
+type recordingFSM struct {
+	*fsm
+	l *testLeader
+}
 
-func (discardingFSM) Apply(entries []consensus.Committed) []any { return make([]any, len(entries)) }
+func (f recordingFSM) Apply(entries []consensus.Committed) []any {
+	f.l.mu.Lock()
+	defer f.l.mu.Unlock()
+	for _, e := range entries {
+		f.l.applied = append(f.l.applied, slices.Clone(e.Data))
+	}
+	return make([]any, len(entries))
+}
+
+// proposed returns the commands that have been committed, once for each server.
+func (l *testLeader) proposed() [][]byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.applied)
+}
 
 // withLeader runs a subtest in a bubble. Each letter of followers is the ID of another voter.
 func withLeader(t *testing.T, name, followers string, test func(*testLeader)) {
@@ -134,7 +157,7 @@ func (l *testLeader) listen(id string) net.Listener {
 func (l *testLeader) openRaft(id string) *consensus.Consensus {
 	cfg := consensus.DefaultConfig()
 	cfg.NodeID, cfg.Dir = id, l.t.TempDir()
-	cfg.Transport, cfg.FSM = simulatedTransport{l.listen(id), l.host(id)}, discardingFSM{&fsm{store: l.store}}
+	cfg.Transport, cfg.FSM = simulatedTransport{l.listen(id), l.host(id)}, recordingFSM{&fsm{store: l.store}, l}
 
 	c, err := consensus.Open(cfg)
 	l.ok(err)

@@ -5,9 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
-	"github.com/drover-io/drover/internal/keylock"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -15,9 +14,6 @@ import (
 type featureLevels struct {
 	mu        sync.Mutex
 	announced map[string]int
-
-	raising keylock.Set // with one key; see commitAtLevel
-	inDoubt bool        // guarded by raising; the last proposal failed, and may still raise the level
 }
 
 func newFeatureLevels() *featureLevels { return &featureLevels{announced: map[string]int{}} }
@@ -26,6 +22,13 @@ func (l *featureLevels) set(id string, level int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.announced[id] = level
+}
+
+func (l *featureLevels) of(id string) (level int, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	level, known = l.announced[id]
+	return level, known
 }
 
 // common returns the highest feature level that all servers support. known is false until all have announced theirs.
@@ -44,14 +47,15 @@ func (l *featureLevels) common(servers []consensus.Peer) (level int, known bool)
 	return level, len(servers) > 0
 }
 
-// heldLevel limits a level to the one that the agents from before an upgrade support. u may be nil.
+// heldLevel limits a level to the one that the agents from before an upgrade support, but not below
+// feature.MinLevel. u may be nil.
 func heldLevel(u *state.Upgrade, level int) int {
 	// A server that returns after the finalization restores its previous binary if the new agent fails.
 	mayRevert := func(n state.UpgradeNode) bool { return n.Server && n.Status == state.UpgradeNodeRestarting }
 	if u == nil || u.Ended() && !slices.ContainsFunc(u.Nodes, mayRevert) {
 		return level
 	}
-	return min(level, u.Level)
+	return min(level, max(u.Level, feature.MinLevel))
 }
 
 // raiseLevel raises the feature level once every server in the Raft configuration supports it, unless an upgrade can
@@ -64,28 +68,20 @@ func (t *term) raiseLevel(ctx context.Context) error {
 		return nil
 	}
 
-	defer t.levels.raising.Lock("")()
+	return t.commitLevel(ctx, level)
+}
+
+func (t *term) commitLevel(ctx context.Context, level int) error {
 	_, _, err := t.s.commit(ctx, state.RaiseLevel{
 		Term: t.number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
-		NewCluster: level >= 4 && t.s.store.Snapshot().IsNew(),
+		NewCluster: t.s.store.Snapshot().IsNew(),
 	})
-	t.levels.inDoubt = err != nil
 	if err == nil {
 		t.log.Info("raised the cluster's feature level", "level", level)
 	}
 	return err
 }
 
-// commitAtLevel commits a command unless the feature level has changed. The level does not rise meanwhile.
-func (t *term) commitAtLevel(ctx context.Context, cmd state.Command, level int) (value any, index uint64, err error) {
-	unlock, err := t.levels.raising.LockContext(ctx, "")
-	if err != nil {
-		return nil, 0, err
-	}
-	defer unlock()
-
-	if t.s.store.Snapshot().Level() != level || t.levels.inDoubt {
-		return nil, 0, api.NewError(api.CodeBusy, "try again", "the cluster's feature level changed during the request")
-	}
-	return t.s.commit(context.WithoutCancel(ctx), cmd) // a canceled proposal may still enter the log
-}
+// raisesLevel reports whether an encoded command may raise the feature level. A snapshot after each one means that a
+// server soon has no entries of an older level to replay.
+func raisesLevel(command []byte) bool { return state.KindOf(command) == "RaiseLevel" }

@@ -16,18 +16,19 @@ func TestAnUpgradeHoldsTheLevel(t *testing.T) {
 		upgrade *state.Upgrade
 		want    int
 	}{
-		{nil, 6},
-		{&state.Upgrade{Level: 5, Status: state.UpgradeRunning}, 5},
-		{&state.Upgrade{Level: 5, Status: state.UpgradeComplete}, 5},
-		{&state.Upgrade{Level: 5, Status: state.UpgradeFailed}, 5},
-		{&state.Upgrade{Level: 5, Status: state.UpgradeRunning, Rollback: true}, 5},
-		{&state.Upgrade{Level: 5, Status: state.UpgradeComplete, Rollback: true}, 6},
-		{&state.Upgrade{Level: 5, Status: state.UpgradeFinalized}, 6},
-		{&state.Upgrade{Level: 5, Status: state.UpgradeFinalized, Nodes: []state.UpgradeNode{
+		{nil, 8},
+		{&state.Upgrade{Level: 5, Status: state.UpgradeComplete}, feature.MinLevel},
+		{&state.Upgrade{Level: 7, Status: state.UpgradeRunning}, 7},
+		{&state.Upgrade{Level: 7, Status: state.UpgradeComplete}, 7},
+		{&state.Upgrade{Level: 7, Status: state.UpgradeFailed}, 7},
+		{&state.Upgrade{Level: 7, Status: state.UpgradeRunning, Rollback: true}, 7},
+		{&state.Upgrade{Level: 7, Status: state.UpgradeComplete, Rollback: true}, 8},
+		{&state.Upgrade{Level: 7, Status: state.UpgradeFinalized}, 8},
+		{&state.Upgrade{Level: 7, Status: state.UpgradeFinalized, Nodes: []state.UpgradeNode{
 			{Server: true, Status: state.UpgradeNodeRestarting},
-		}}, 5},
+		}}, 7},
 	} {
-		if got := heldLevel(c.upgrade, 6); got != c.want {
+		if got := heldLevel(c.upgrade, 8); got != c.want {
 			t.Errorf("%+v: got level %d, want %d", c.upgrade, got, c.want)
 		}
 	}
@@ -41,9 +42,9 @@ func TestRestoreMigratesToTheClustersLevel(t *testing.T) {
 		cluster, want int
 		upgrade       st.Change
 	}{
-		"upgraded cluster": {6, 6, st.All()},
-		"older servers":    {5, 5, st.All()},
-		"level is held":    {6, 5, st.Row(&state.Upgrade{Level: 5, Status: state.UpgradeRunning})},
+		"upgraded cluster": {8, 8, st.All()},
+		"older servers":    {7, 7, st.All()},
+		"level is held":    {8, 7, st.Row(&state.Upgrade{Level: 7, Status: state.UpgradeRunning})},
 	} {
 		withLeader(t, name, "", func(l *testLeader) {
 			var saved, current bytes.Buffer
@@ -56,7 +57,7 @@ func TestRestoreMigratesToTheClustersLevel(t *testing.T) {
 
 			snap := l.store.Snapshot()
 			confined := snap.Job("default", "db").TaskGroups[0].Volumes["data"].NoHostVolume
-			if snap.Level() != c.want || confined != (c.want == 6) {
+			if snap.Level() != c.want || !confined {
 				l.t.Errorf("got level %d and confined %t, want level %d", snap.Level(), confined, c.want)
 			}
 		})
@@ -79,47 +80,4 @@ func TestRestoreGivesAnotherClustersJobsNoHostVolume(t *testing.T) {
 	if !next.Job("default", "db").TaskGroups[0].Volumes["data"].NoHostVolume {
 		t.Error("a job of an unknown submitter may mount a host volume that it never had")
 	}
-}
-
-func TestCommandStaysAtItsCheckedLevel(t *testing.T) {
-	startAtLevel5 := func(l *testLeader) {
-		l.counters = newCounters(metrics.New("test"))
-		l.load(func(c *st.Cluster) { c.Level = 5 })
-	}
-	propose := func(l *testLeader) error {
-		_, _, err := l.Propose(feature.CheckedAt(l.t.Context(), 5), state.StopJob{Namespace: "default", JobID: "db"})
-		return err
-	}
-
-	withLeader(t, "the command waits for the level", "", func(l *testLeader) {
-		startAtLevel5(l)
-		l.ok(propose(l))
-
-		unlock := l.term.Load().levels.raising.Lock("")
-		result := make(chan error)
-		go func() { result <- propose(l) }()
-		time.Sleep(time.Second)
-		l.load()
-		unlock()
-		l.refused(<-result, "feature level changed")
-	})
-
-	withLeader(t, "the level waits for the command", "", func(l *testLeader) {
-		startAtLevel5(l)
-		start := time.Now()
-		time.AfterFunc(time.Minute, l.term.Load().levels.raising.Lock(""))
-		l.ok(l.term.Load().raiseLevel(l.t.Context()))
-		if took := time.Since(start); took < time.Minute {
-			l.t.Errorf("the level rose after %s, during the command", took)
-		}
-	})
-
-	withLeader(t, "a failed proposal may still raise the level", "", func(l *testLeader) {
-		startAtLevel5(l)
-		l.ok(l.raft.Close())
-		if l.term.Load().raiseLevel(l.t.Context()) == nil {
-			l.t.Fatal("the level rose without Raft")
-		}
-		l.refused(propose(l), "feature level changed")
-	})
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/consensus"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -131,10 +130,6 @@ func (s *Server) Propose(ctx context.Context, cmd state.Command) (value any, ind
 	}
 	if err := s.checkDiskSpace(ctx, t, addsData(cmd)); err != nil {
 		return nil, 0, err
-	}
-
-	if level, ok := feature.CheckedLevel(ctx); ok {
-		return t.commitAtLevel(ctx, cmd, level)
 	}
 	return s.commit(ctx, cmd)
 }

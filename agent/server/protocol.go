@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -51,6 +52,9 @@ func (s *Server) Register(
 	}
 	name := "node " + req.Node.Name
 	if err := errors.Join(s.checkMember(req.Node.ID, 0), s.checkCluster(req.ClusterID, name)); err != nil {
+		return nil, err
+	}
+	if err := checkAgentLevel(name, req.Node.Level); err != nil {
 		return nil, err
 	}
 	if req.CheckDuplicate {
@@ -110,7 +114,7 @@ func (s *Server) Poll(ctx context.Context, caller apiserver.Caller, req *api.Pol
 		s.checkCluster(req.ClusterID, "node "+req.NodeID)); err != nil {
 		return nil, err
 	}
-	if err := s.checkLeaderContact(); err != nil {
+	if err := errs.First(s.checkLeaderContact(), s.checkLevel()); err != nil {
 		return nil, err
 	}
 	if err := s.checkHistory(api.History{Epoch: req.Epoch, Generation: req.RestoreGeneration},
@@ -268,6 +272,9 @@ func (s *Server) Join(ctx context.Context, req *api.JoinRequest) (*api.JoinRespo
 		return nil, err
 	}
 	if err := s.checkCluster(req.ClusterID, "server "+req.Name); err != nil {
+		return nil, err
+	}
+	if err := checkAgentLevel("server "+req.Name, req.Level); err != nil {
 		return nil, err
 	}
 	snap := s.store.Snapshot()

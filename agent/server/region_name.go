@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -15,7 +14,7 @@ func (t *term) initRegion(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	// The default mode tells a new cluster from one that was upgraded from level 1, which has no epoch either.
 	isNew := snap.Epoch() == "" && snap.DefaultNetworkMode() == state.NetworkBridge
-	if !isNew || snap.Level() < feature.Regions || snap.RegionName() != "" {
+	if !isNew || snap.RegionName() != "" {
 		return nil
 	}
 

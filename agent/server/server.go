@@ -202,6 +202,7 @@ func (s *Server) raftConfig() consensus.Config {
 	c.Logger = s.log
 	c.Vanished = s.serverUnreachable
 	c.AcceptNonMember = s.sharesHistory
+	c.SnapshotAfter = raisesLevel
 	c.CheckSnapshot = state.NewStore().Restore
 	return c
 }

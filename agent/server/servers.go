@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -116,7 +117,8 @@ func (t *term) addServers(ctx context.Context) error {
 			t.log.Warn("rejected a server that is too old for the cluster", "server", m.Tags.Name, "its_level",
 				m.Tags.Level)
 			condition.ObserveWork(ctx, state.ConditionControllerFailing, "add server "+m.Tags.Name,
-				errors.New("its agent is too old for the cluster; upgrade it"))
+				errs.First(checkAgentLevel("the server", m.Tags.Level),
+					errors.New("its agent is too old for the cluster; upgrade it")))
 			continue
 		}
 		if hasOtherHistory(snap, m.Tags) {
@@ -181,19 +183,16 @@ func (s *Server) initialAlgorithm(snap *state.Snapshot) string {
 	return cmp.Or(s.cfg.Server.Algorithm, state.AlgorithmBinPack)
 }
 
-// initSchedulerConfig stores this leader's scheduler settings if the cluster has none, because it is new or its feature
-// level was just raised. From then on all servers use the stored configuration.
+// initSchedulerConfig stores this leader's scheduler settings if the cluster has none, because it is new or has
+// the state of the first release. From then on all servers use the stored configuration.
 func (t *term) initSchedulerConfig(ctx context.Context) error {
 	snap, cfg := t.s.store.Snapshot(), t.s.cfg.Server
-	if snap.Level() < 2 || snap.SchedulerConfig() != nil {
+	if snap.SchedulerConfig() != nil {
 		return nil
 	}
 	var preemption *state.PreemptionConfig
 	if cfg.Preemption != state.DefaultPreemption() {
 		preemption = &cfg.Preemption
-		if snap.Level() < 3 {
-			return nil // wait until all servers support preemption
-		}
 	}
 
 	algorithm := t.algorithm

@@ -11,13 +11,8 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/backup"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
-	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
-
-// levelTimeout is how long a restore waits for the cluster's feature level to reach that of the snapshot. A new cluster
-// starts at the lowest level.
-const levelTimeout = 5 * time.Second
 
 // RestoreSnapshot replaces the cluster state with a saved one under a new restore generation. This tells nodes that
 // their allocations may be newer than the state, so they stop nothing for a while. The cluster keeps its identity; see
@@ -42,15 +37,12 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, c
 			return err
 		}
 	}
-	s.awaitLevel(ctx, saved.Level())
 
 	// The restored schedules continue from the current state, so that must have every launch and the current date.
 	t.launchMu.Lock()
 	defer t.launchMu.Unlock()
-	if s.store.Snapshot().Level() >= 3 {
-		if _, _, err := s.commit(ctx, state.NoteTime{Term: t.number, Time: t.clock.Now()}); err != nil {
-			return err
-		}
+	if _, _, err := s.commit(ctx, state.NoteTime{Term: t.number, Time: t.clock.Now()}); err != nil {
+		return err
 	}
 
 	current := s.store.Snapshot()
@@ -125,15 +117,6 @@ func nextGeneration(date time.Time, states ...*state.Snapshot) uint64 {
 		next = max(next, s.Generation()+1)
 	}
 	return next
-}
-
-// awaitLevel briefly waits for the cluster to reach a feature level. On timeout, the operation that needs the level
-// reports the error.
-func (s *Server) awaitLevel(ctx context.Context, level int) {
-	ctx, cancel := context.WithTimeout(ctx, levelTimeout)
-	defer cancel()
-	for s.store.Snapshot().Level() < level && pause.For(ctx, manageInterval/4) == nil {
-	}
 }
 
 // maxBackupLag is how recently a server must have heard from the leader to take a scheduled snapshot.

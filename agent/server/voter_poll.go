@@ -102,7 +102,7 @@ func (s *Server) Outdated() error {
 	case poll.stuck && poll.applied == s.store.Snapshot().Index():
 		return errors.New("this server's state is outdated: it does not receive the leader's entries")
 	}
-	return nil
+	return s.checkLevel()
 }
 
 // Substitute returns the leader if this server is outdated and the leader responds to it, and otherwise "".

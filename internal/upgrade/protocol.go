@@ -146,6 +146,4 @@ type Agent struct {
 	Download func(ctx context.Context, f state.UpgradeFile, servers []string) error
 	// SaveSnapshot saves the cluster's state on a server.
 	SaveSnapshot func() error
-	// CheckLevel returns why a binary with that feature level must not replace the running one. It may be nil.
-	CheckLevel func(level int) error
 }

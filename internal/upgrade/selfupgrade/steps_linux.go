@@ -232,10 +232,6 @@ func (in *runner) validate(ctx context.Context, order upgrade.Order, r *record) 
 		return err
 	case level < order.Level:
 		return fmt.Errorf("version %s supports feature level %d, but the cluster is at %d", version, level, order.Level)
-	case in.agent.CheckLevel != nil:
-		if err := in.agent.CheckLevel(level); err != nil {
-			return err
-		}
 	}
 
 	r.TargetVersion = version

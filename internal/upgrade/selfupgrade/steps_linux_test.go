@@ -115,7 +115,6 @@ func TestRollbackVerifiesThePreviousBinary(t *testing.T) {
 		"feature level": {func(in *runner) { in.order.Level++ }, failed},
 		"stale package": {func(in *runner) { in.record.StalePackage = true }, failed},
 		"other upgrade": {func(in *runner) { in.order.Origin = "other" }, done},
-		"agent refuses": {func(in *runner) { in.agent.CheckLevel = func(int) error { return os.ErrInvalid } }, failed},
 	} {
 		in := installedRunner(t)
 		in.order.ID, in.order.Rollback = "rollback", true

@@ -115,6 +115,7 @@ func (in Input) Overview(
 	o.checkPaths()
 	o.checkSiteNames()
 	o.checkUpgrade()
+	o.checkOldAgents()
 	o.checkOutdatedHelpers()
 	o.checkRegions()
 	o.out.Problems = slices.Concat(o.out.Problems, csivolumes.Problems(snap, visible), extra)

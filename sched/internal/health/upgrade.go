@@ -2,7 +2,10 @@ package health
 
 import (
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
 )
@@ -42,5 +45,44 @@ func (o *overview) checkUpgrade() {
 		p.Why = "Until then, features that change the cluster's stored state are unavailable."
 		p.Suggestions = []state.Suggested{{Text: "Keep the new version", Command: "drover upgrade finalize"}, rollback}
 		o.warn(p)
+		o.checkExpiringSnapshots()
 	}
+}
+
+// checkExpiringSnapshots warns about the snapshots that expire as soon as the level rises. The subjects are namespaces,
+// because `drover upgrade finalize` prints such warnings before it asks, also in the previous release.
+func (o *overview) checkExpiringSnapshots() {
+	if o.snap.Level() >= feature.DefaultSnapshots {
+		return
+	}
+
+	for ns := range o.snap.Namespaces() {
+		var jobs []string
+		for j := range o.snap.JobsByPrefix(ns.Name, "") {
+			if o.hasExpiringSnapshot(j) {
+				jobs = append(jobs, j.ID)
+			}
+		}
+
+		if len(jobs) > 0 && o.visible(ns.Name) {
+			o.warn(state.Problem{
+				Kind: state.ProblemUpgrade, Subject: state.Subject{Type: "namespace", ID: ns.Name, Name: ns.Name},
+				What: "finalizing deletes the snapshots of updates that are older than a week",
+				Why: "To keep one, first export it with `drover volume export --snapshot`. Jobs: " +
+					strings.Join(jobs, ", ") + ".",
+			})
+		}
+	}
+}
+
+func (o *overview) hasExpiringSnapshot(j *state.Job) bool {
+	expires := func(u state.UpdateSnapshot) bool {
+		return u.Taken() && time.Duration(o.snap.Date(o.now)-u.Time) > state.UpdateSnapshotAge
+	}
+	for d := range o.snap.Deployments(j) {
+		if slices.ContainsFunc(slices.Concat(d.Rollout.Snapshots, d.Rollout.LaterSnapshots), expires) {
+			return true
+		}
+	}
+	return false
 }

@@ -231,11 +231,11 @@ func (c *Controller) send(ctx context.Context, orders map[*Machine]upgrade.Order
 		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			report, err := c.cfg.Peer(m.Addr).NodeUpgrade(ctx, &order)
+			report, _ := c.cfg.Peer(m.Addr).NodeUpgrade(ctx, &order) // nil after an error; see record
 
 			mu.Lock()
 			defer mu.Unlock()
-			seen[m.ID] = observation{report: report, tooOld: errors.Is(err, &api.Error{Code: api.CodeNoRoute})}
+			seen[m.ID] = observation{report: report}
 			return nil
 		})
 	}

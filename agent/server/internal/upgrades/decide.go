@@ -10,13 +10,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// tooOld is the reason for an agent that does not know the protocol.
-const tooOld = "its agent is too old for `drover upgrade`"
-
 // observation is the result of sending an agent its order. The zero value means that nothing is known.
 type observation struct {
 	report      *upgrade.Report
-	tooOld      bool
 	unreachable bool // for long enough that the upgrade does not wait
 }
 
@@ -102,12 +98,6 @@ func (d *decision) set(n *state.UpgradeNode, status state.UpgradeNodeStatus, rea
 // observe updates a node from its response.
 func (d *decision) observe(n *state.UpgradeNode, o observation) {
 	switch {
-	case o.tooOld && d.Rollback:
-		n.Unreachable, n.Cleaned = false, true
-		d.set(n, state.UpgradeNodeDone, "") // it was never upgraded
-	case o.tooOld:
-		n.Unreachable = false
-		d.set(n, state.UpgradeNodeManual, tooOld)
 	case o.report != nil:
 		d.applyReport(n, o.report)
 	case o.unreachable:

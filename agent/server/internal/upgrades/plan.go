@@ -22,6 +22,9 @@ func (c *Controller) Plan(ctx context.Context, req *api.UpgradeRequest) *api.Upg
 	machines := inOrder(machinesOf(snap, c.cfg.Servers()), false)
 
 	p := plan(req, machines, c.inspect(ctx, machines, planTimeout))
+	if err := upgrade.CheckCluster(snap); err != nil {
+		p.Errors = append(p.Errors, err.Error())
+	}
 	if u := snap.Upgrade(); u != nil && u.Active() {
 		p.Errors = []string{"another upgrade is in progress; see `drover upgrade status`"}
 	} else if u != nil && u.Status == state.UpgradeComplete && !u.Rollback && !repeats(u, req) {
@@ -37,6 +40,10 @@ func repeats(u *state.Upgrade, req *api.UpgradeRequest) bool {
 
 // Prepare returns the row of an upgrade if the servers allow it. Workers are checked before any node restarts.
 func (c *Controller) Prepare(ctx context.Context, req *api.UpgradeRequest) (*state.Upgrade, error) {
+	if err := upgrade.CheckCluster(c.cfg.Snapshot()); err != nil {
+		return nil, api.NewError(api.CodeConflict, "", "cannot start the upgrade: %s", err)
+	}
+
 	for _, f := range req.Files {
 		if info, err := os.Stat(c.cfg.Files.Path(f.Digest)); err != nil || info.Size() != f.Size {
 			return nil, api.NewError(api.CodeNotFound, "upload it", "the leader does not have the file %s", f.Digest)
@@ -98,9 +105,6 @@ func plan(req *api.UpgradeRequest, machines []*Machine, seen map[string]observat
 		case restarts && awaited != nil:
 			p.Errors = append(p.Errors, fmt.Sprintf("restarting server %s would lose quorum, because server %s is "+
 				"unreachable or behind; bring that server back, or remove it", m.Name, awaited.Name))
-		case seen[m.ID].tooOld && m.singletons && q.lostByAnyRestart():
-			p.Warnings = append(p.Warnings, fmt.Sprintf("the singletons on node %s stop if a server takes more than "+
-				"6 seconds to restart, because the node's agent is too old to extend their leases", m.Name))
 		}
 	}
 
@@ -118,8 +122,7 @@ func neededFiles(files []state.UpgradeFile, machines []*Machine, seen map[string
 			if r := seen[m.ID].report; r != nil {
 				return f.Arch == r.Arch && (f.Format == "" || f.Format == r.Format)
 			}
-			binaryOfOldAgent := seen[m.ID].tooOld && f.Format == ""
-			return (m.Arch == "" || f.Arch == m.Arch) && (binaryOfOldAgent || !seen[m.ID].tooOld)
+			return m.Arch == "" || f.Arch == m.Arch
 		})
 	})
 }
@@ -129,11 +132,7 @@ func planNode(files []state.UpgradeFile, m *Machine, o observation) api.UpgradeP
 	n.Version, n.Arch = m.Version, m.Arch
 
 	r := o.report
-	switch {
-	case o.tooOld:
-		n.Action, n.Reason = api.UpgradeManually, tooOld
-		return n
-	case r == nil:
+	if r == nil {
 		n.Action = api.UpgradeOnReturn
 		if _, err := (&upgrade.Report{Arch: m.Arch}).Needs(files); err != nil && m.Arch != "" {
 			n.Action, n.Reason = api.UpgradeImpossible, err.Error()

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/feature"
+	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
 )
@@ -15,9 +17,9 @@ func TestPlan(t *testing.T) {
 		{Arch: "riscv64", Digest: "unused", Size: 1},
 	}}
 	type cluster struct {
-		follower, worker       *upgrade.Report
-		third                  *Machine
-		tooOld, workerIsAbsent bool
+		follower, worker *upgrade.Report
+		third            *Machine
+		workerIsAbsent   bool
 	}
 
 	for name, c := range map[string]struct {
@@ -32,7 +34,6 @@ func TestPlan(t *testing.T) {
 		"architecture":  {func(c *cluster) { c.worker.Arch = "arm64" }, api.UpgradeImpossible, "linux/arm64", 1},
 		"a full disk":   {func(c *cluster) { c.worker.DataFree = 150 << 20 }, api.UpgradeImpossible, "free space", 1},
 		"upgraded":      {func(c *cluster) { c.worker.Digest = "binary" }, api.UpgradeUnchanged, "", 1},
-		"too old":       {func(c *cluster) { c.tooOld = true }, api.UpgradeManually, "", 1},
 		"absent":        {func(c *cluster) { c.workerIsAbsent = true }, api.UpgradeOnReturn, "", 2},
 		"refusal":       {func(c *cluster) { c.follower.Refusal = "no" }, api.UpgradeNow, "by hand first", 1},
 		"a dead server": {func(c *cluster) { c.third.CaughtUp = false }, api.UpgradeNow, "lose quorum", 1},
@@ -45,8 +46,8 @@ func TestPlan(t *testing.T) {
 
 			seen := map[string]observation{"s1": {report: report()}, "s2": {report: in.follower},
 				"s3": {report: report()}, "w": {report: in.worker}}
-			if in.tooOld || in.workerIsAbsent {
-				seen["w"] = observation{tooOld: in.tooOld}
+			if in.workerIsAbsent {
+				seen["w"] = observation{}
 			}
 			p := plan(req, []*Machine{server("s1"), server("s2"), in.third, {ID: "w", Arch: "amd64"}}, seen)
 
@@ -74,5 +75,23 @@ func TestALateNodeKeepsABinaryThatAnOperatorInstalled(t *testing.T) {
 		if got := update.Nodes[0].Status; got != want {
 			t.Errorf("a node that returns with %s is %s, want %s", version, got, want)
 		}
+	}
+}
+
+func TestAnOldWorkerPreventsTheUpgrade(t *testing.T) {
+	snap := st.New(t, func(c *st.Cluster) {
+		c.Node("b").Level = feature.MinLevel - 1
+		for _, id := range []string{"a", "b", "c"} {
+			c.Node(id).PeerAddr = "" // so that no agent is asked
+		}
+	}).Snapshot()
+	c := New(Config{Snapshot: func() *state.Snapshot { return snap }, Servers: func() []Machine { return nil }})
+
+	const want = "too old for this version: b"
+	if p := c.Plan(t.Context(), &api.UpgradeRequest{}); len(p.Errors) != 1 || !strings.Contains(p.Errors[0], want) {
+		t.Errorf("the plan has the errors %q, want %q", p.Errors, want)
+	}
+	if _, err := c.Prepare(t.Context(), &api.UpgradeRequest{}); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got the error %v, want %q", err, want)
 	}
 }

@@ -105,7 +105,6 @@ func TestNextRestarts(t *testing.T) {
 		"failed node":         {"", func(u *rollingUpgrade) { u.set("z", state.UpgradeNodeFailed) }},
 		"failed upgrade":      {"", func(u *rollingUpgrade) { u.Status = state.UpgradeFailed }},
 		"restored cluster":    {"", func(u *rollingUpgrade) { u.generation++ }},
-		"old server":          {"", func(u *rollingUpgrade) { u.seen["c"] = observation{tooOld: true} }},
 		"refusing server":     {"", func(u *rollingUpgrade) { u.seen["c"].report.Refusal = "no" }},
 		"refusing worker":     {"b", func(u *rollingUpgrade) { u.seen["z"].report.Refusal = "no" }},
 		"still preparing": {"", func(u *rollingUpgrade) {

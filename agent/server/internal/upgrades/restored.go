@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
@@ -34,7 +33,7 @@ func (s *leaseSurvey) clear(snap *state.Snapshot) bool {
 
 // DelaysSingletons reports whether a lease from before a restore may still be extended. It is safe for concurrent use.
 func (c *Controller) DelaysSingletons(snap *state.Snapshot) bool {
-	if snap.RestoredAt() == 0 || snap.Level() < feature.Upgrades || c.restoreWaitLeft(snap) <= 0 {
+	if snap.RestoredAt() == 0 || c.restoreWaitLeft(snap) <= 0 {
 		return false
 	}
 	s := c.survey.Load()

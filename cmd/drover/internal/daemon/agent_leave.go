@@ -163,12 +163,11 @@ func (o *leaveOptions) drainNode(ctx context.Context, a *cli.App, c *api.Client,
 	if err != nil {
 		return err
 	}
-	started := false
-	if !n.Drain { // otherwise a drain is already in progress
+	started := !n.Drain // otherwise a drain is already in progress
+	if started {
 		req := api.DrainRequest{DrainSpec: &api.DrainSpec{},
 			Meta: map[string]string{"message": "the agent is leaving the cluster"}}
-		_, err := c.DrainNode(ctx, n.ID, req, api.WriteOptions{})
-		if started = err == nil; !started && !cli.IsUpgradePending(err) {
+		if _, err := c.DrainNode(ctx, n.ID, req, api.WriteOptions{}); err != nil {
 			return err
 		}
 	}

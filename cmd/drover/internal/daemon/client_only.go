@@ -4,7 +4,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -49,9 +48,6 @@ func StartHint(host.Machine) string { return "" }
 func diagnoseWithoutAgent(_ context.Context, a *cli.App, r *doctorReport, _ localSetup, cause error) {
 	message, fix, _ := strings.Cut(cli.FormatError(a, cause), "\n  ")
 	f := api.Finding{Check: preflight.NameAgent, Status: api.FindingFailed, Message: message, Fix: fix}
-	if e := new(api.Error); errors.As(cause, &e) && e.Code == api.CodeNoRoute {
-		f = api.Finding{Check: preflight.NameAgent, Status: api.FindingSkipped, Message: skipReason(cause)}
-	}
 
 	r.Findings = append(r.Findings, f)
 	r.skip("", "machine", "checking this machine needs Linux; run `drover doctor` on a node")

@@ -166,8 +166,6 @@ func skipReason(err error) string {
 	switch {
 	case !errors.As(err, &e):
 		return err.Error()
-	case e.Code == api.CodeNoRoute:
-		return "the agent runs an older version of Drover"
 	case e.Code == api.CodeForbidden:
 		return "querying another agent requires a token, or root on a server"
 	}

@@ -31,11 +31,7 @@ func diagnoseWithoutAgent(ctx context.Context, a *cli.App, r *doctorReport, loca
 	f := api.Finding{Check: preflight.NameAgent, Status: api.FindingFailed, Message: message, Fix: fix}
 	explicit := !errors.Is(cause, cli.ErrAgentSlow) && a.Target.Source != cli.SourceDefault &&
 		a.Target.Source != cli.SourceLocal
-	switch e := new(api.Error); {
-	case errors.As(cause, &e) && e.Code == api.CodeNoRoute:
-		f.Status = api.FindingSkipped
-		f.Message = skipReason(cause)
-		f.Fix = ""
+	switch {
 	case explicit || running:
 	case start != "":
 		f.Message = "the agent is not running"

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -42,7 +40,7 @@ voters. Changing the number does not add or remove servers.`,
 					return fmt.Errorf("the number of servers must be an integer, not %q", args[0])
 				}
 				if _, err := c.SetWantedServers(ctx, n, api.WriteOptions{}); err != nil {
-					return explainWantedError(err)
+					return err
 				}
 			}
 			conf, _, err := c.RaftConfiguration(ctx, api.QueryOptions{})
@@ -66,17 +64,4 @@ voters. Changing the number does not add or remove servers.`,
 	}
 	s.AddJSONFlags(cmd)
 	return cmd
-}
-
-// explainWantedError replaces the state machine's error for a cluster whose feature level is too low. It returns other
-// errors unchanged.
-func explainWantedError(err error) error {
-	if !errors.Is(err, api.ErrConflict) || !cli.IsUpgradePending(err) {
-		return err
-	}
-	e := api.NewError(api.CodeConflict, "upgrade all servers first; if the cluster is new, try again in a moment",
-		"setting the desired number of servers needs level %d, and the cluster is at a lower feature level",
-		feature.WantedServers)
-	e.RequiredLevel = feature.WantedServers
-	return e
 }

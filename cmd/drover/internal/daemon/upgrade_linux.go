@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -16,9 +19,12 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/internal/host/subprocess"
+	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/internal/upgrade/selfupgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
 )
 
 const (
@@ -102,10 +108,46 @@ func validateForUpgrade(a *cli.App) error {
 	// Warnings would displace the error in the part of the output that the agent reports.
 	quiet := cli.NewApp(a.In, io.Discard, io.Discard)
 	src := config.Sources{Files: req.Files, Flags: req.Flags, Env: a.Getenv}
-	if _, err := loadConfig(quiet, src, req.Member); err != nil {
+	cfg, err := loadConfig(quiet, src, req.Member)
+	if err != nil {
+		return err
+	}
+	cfg.DataDir = cmp.Or(cfg.DataDir, a.Machine.Path(host.DefaultDataDir))
+	if err := checkUpgradedCluster(cfg, req.Member); err != nil {
 		return err
 	}
 
 	version, _ := cli.BuildVersion()
 	return json.NewEncoder(a.Out).Encode(validationResult{Version: version, Level: state.MaxLevel})
+}
+
+// checkUpgradedCluster returns why the cluster of a server cannot be upgraded to this binary. Older agents do not say
+// what they upgrade from, but servers have just saved their state, and no node restarts unless every server accepts.
+func checkUpgradedCluster(cfg config.Config, member bool) error {
+	isServer := cfg.Server.Enabled
+	if member {
+		keys, err := trust.Load(cfg.DataDir)
+		if err != nil {
+			return err
+		}
+		isServer = keys != nil && keys.Server
+	}
+	if !isServer { // it may have an outdated file from its time as one
+		return nil
+	}
+
+	path := filepath.Join(cfg.DataDir, upgrade.SnapshotFile)
+	file, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) { // a rollback saves none
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }() // it was only read
+
+	snap, err := state.ReadSnapshot(file)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	return upgrade.CheckCluster(snap)
 }

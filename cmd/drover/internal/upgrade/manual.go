@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/internal/upgrade"
 )
 
 const manualSteps = "On each one, install the package, or replace the binary and run `systemctl restart drover`."
@@ -22,40 +22,27 @@ func writeManual(w io.Writer, verb string, nodes []string) {
 	}
 }
 
-// withClient returns a RunE function that calls do, and names the agents that are too old for its requests.
+// withClient returns a RunE function that calls do.
 func withClient(a *cli.App, do func(context.Context, *api.Client) error) func(*cobra.Command, []string) error {
-	return a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-		err := do(ctx, c)
-		if !cli.IsUpgradePending(err) {
-			return err
-		}
-
-		resp, membersErr := c.AgentMembers(ctx)
-		if membersErr != nil {
-			return err
-		}
-		return explainTooOld(err, resp)
-	})
+	return a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error { return do(ctx, c) })
 }
 
-func explainTooOld(err error, resp *api.MembersResponse) error {
-	var servers []string
-	for _, m := range resp.Members {
-		if m.Server && m.Status != api.MemberLeft && m.Level < feature.Upgrades {
-			servers = append(servers, fmt.Sprintf("%s (%s)", m.Name, m.Version))
-		}
+// checkAgents returns an error if a running agent is too old for this version. The leader that makes the plan may have
+// the previous version, which still accepts such agents.
+func checkAgents(ctx context.Context, c *api.Client) error {
+	resp, err := c.AgentMembers(ctx)
+	if err != nil {
+		return err
 	}
 
-	switch {
-	case len(servers) > 0:
-		return fmt.Errorf("these servers are too old for `drover upgrade`:%s\n"+
-			"  Upgrade them by hand, one at a time and the leader last.\n  %s\n"+
-			"  Before the next one, wait until `drover server members` shows the new build",
-			bullets(servers), manualSteps)
-	case errors.Is(err, &api.Error{Code: api.CodeNoRoute}):
-		return fmt.Errorf("the agent %s is too old for `drover upgrade`\n"+
-			"  Connect to a server with --address, or upgrade the agent by hand.\n  %s",
-			cli.OneLine(resp.ServerName), manualSteps)
+	var old []string
+	for _, m := range resp.Members {
+		if m.Status == api.MemberAlive && m.Level < feature.MinLevel {
+			old = append(old, cli.OneLine(m.Name))
+		}
 	}
-	return err
+	if err := upgrade.CheckAgents(old); err != nil {
+		return fmt.Errorf("%w\n  %s", err, manualSteps)
+	}
+	return nil
 }

@@ -110,6 +110,10 @@ func run(ctx context.Context, a *cli.App, c *api.Client, o options) error {
 	}
 	defer r.Close()
 
+	if err := checkAgents(ctx, c); err != nil {
+		return err
+	}
+
 	req := api.UpgradeRequest{Source: r.Source(), BatchSize: o.batchSize, ReadyTimeout: o.readyTimeout}
 	plan, err := makePlan(ctx, c, r, req)
 	if err != nil {
@@ -121,7 +125,6 @@ func run(ctx context.Context, a *cli.App, c *api.Client, o options) error {
 	if len(plan.Errors) > 0 {
 		return errors.New("the upgrade cannot start:" + bullets(plan.Errors))
 	}
-	writeNotices(ctx, a.Out, c)
 
 	if needed, err := isNeeded(ctx, c, plan); err != nil {
 		return err

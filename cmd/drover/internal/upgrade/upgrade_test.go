@@ -19,6 +19,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
@@ -92,10 +93,11 @@ func TestCommands(t *testing.T) {
 	away := progress(state.UpgradeComplete, "", state.UpgradeNode{Status: state.UpgradeNodePending, Unreachable: true})
 	replaced, rolledBack := running, complete
 	replaced.ID, rolledBack.ID, rolledBack.Rollback = "b", "b", true
-	refused, noRoute := errors.New("connection refused"), api.NewError(api.CodeNoRoute, "", "no such path")
+	refused := errors.New("connection refused")
 	members := func(level int) []any {
-		return []any{api.MembersResponse{ServerName: "w1",
-			Members: []api.Member{{Name: "s1", Server: true, Version: "1", Level: level}}}}
+		return []any{api.MembersResponse{Members: []api.Member{
+			{Name: "w2", Status: api.MemberAlive, Level: level}, {Name: "gone", Status: api.MemberLeft},
+		}}}
 	}
 
 	tests := []struct {
@@ -124,10 +126,9 @@ func TestCommands(t *testing.T) {
 			want: []string{"No node would change.", "exit code 2"}},
 		{name: "repeat", script: script{plan: planned(api.UpgradeUnchanged), read: {failed, complete}},
 			want: []string{"is complete", "=> <nil>"}},
-		{name: "old server", script: script{plan: {noRoute}, "GET /v1/agent/members": members(4)},
-			want: []string{"too old", "- s1 (1)", "systemctl"}},
-		{name: "old worker", script: script{plan: {noRoute}, "GET /v1/agent/members": members(state.MaxLevel)},
-			want: []string{"=> the agent w1 is too old"}},
+		{name: "old worker", line: "--from $FILE --dry-run",
+			script: script{"GET /v1/agent/members": members(feature.MinLevel - 1)},
+			want:   []string{"=> first upgrade these nodes to Drover 0.7.0", ": w2\n", "systemctl"}},
 		{name: "dry run", line: "--from $FILE --dry-run --yes", want: []string{"nothing was changed.\n=> <nil>"}},
 		{name: "declined", line: "--from $FILE", input: "n\n", want: []string{"[y/N] => canceled"}},
 		{name: "detach", line: "--from $FILE --detach", input: "y\n", want: []string{"--watch`.\n=> <nil>"}},
@@ -149,6 +150,7 @@ func TestCommands(t *testing.T) {
 			ok, down := []any{struct{}{}}, state.Problem{Subject: state.Subject{Name: "web"}, What: "is down"}
 			s := script{plan: planned(api.UpgradeNow), start: ok, start + "/finalize": ok, start + "/rollback": ok,
 				"GET /v1/overview":      {state.Overview{Problems: []state.Problem{down}}},
+				"GET /v1/agent/members": members(feature.MinLevel),
 				"GET /v1/status/access": {api.AccessInfo{Level: state.MaxLevel}}}
 			maps.Copy(s, tt.script)
 
