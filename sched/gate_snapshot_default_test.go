@@ -176,6 +176,38 @@ func TestHaltedVolumeFailsItsDeployment(t *testing.T) {
 	}
 }
 
+func TestHealthReportsWhatAFullPoolDoesToTheSnapshot(t *testing.T) {
+	w := newSnapshotWorld(t, unlisted)
+	w.deploy("v2")
+	w.take("")
+	w.update("v2")
+	w.settle()
+	taken := w.db().Rollout.Snapshots[0]
+
+	for want, edit := range map[string]func(*state.PoolStatus){
+		"the snapshot of the latest update is at risk": func(s *state.PoolStatus) { s.AtRisk = taken.Name },
+		"the latest update cannot be undone":           func(s *state.PoolStatus) { s.Reclaimed = []string{taken.ID} },
+		"":                                             func(s *state.PoolStatus) { s.Reclaimed = []string{"older"} },
+	} {
+		v := w.data()
+		status := v.Pool.Primary().Status
+		status.AtRisk, status.Reclaimed = "", nil
+		edit(&status)
+		w.must(state.ReportPoolVolumes{Term: w.term, NodeID: v.NodeID, Time: w.now,
+			Reports: []state.PoolReport{{Key: v.Key(), ID: v.Pool.ID, Status: status}}})
+
+		var got string
+		for _, p := range newVolumePlanner(w.snap(), w.now).Inspect(func(string) bool { return true }).Warnings {
+			if strings.Contains(p.Why, taken.Name) {
+				got += p.What
+			}
+		}
+		if got != want {
+			t.Errorf("got the warning %q, want %q", got, want)
+		}
+	}
+}
+
 func TestRollbackLeavesTheFirstSnapshotNeeded(t *testing.T) {
 	w := newSnapshotWorld(t, unlisted)
 	w.deploy("v2")

@@ -75,9 +75,7 @@ func (c *call) checkRestorable(snap *state.Snapshot, r *state.SnapshotRestore) e
 			name, on.req.SnapshotID = restored.Name, restored.ID
 		}
 		if _, err := on.do(c.ctx, api.VolumeCheckRestore, name); errors.Is(err, api.ErrNotFound) {
-			return api.NewError(api.CodeConflict, "see "+suggest.Inline("volume snapshot list", v.Namespace, v.Name),
-				"node %s does not have snapshot %s of volume %s: it was deleted, reclaimed for lack of space, or not "+
-					"replicated before a failover", on.node.Name, name, v.Name)
+			return errMissingSnapshot(v, restored, on.node.Name)
 		} else if refusal, ok := errors.AsType[*api.Error](err); ok {
 			return api.NewError(refusal.Code, refusal.Next, "cannot restore volume %s: %s", v.Name, refusal.Message)
 		} else if err != nil {
@@ -85,6 +83,17 @@ func (c *call) checkRestorable(snap *state.Snapshot, r *state.SnapshotRestore) e
 		}
 	}
 	return nil
+}
+
+// errMissingSnapshot explains why the primary of a volume lacks a snapshot.
+func errMissingSnapshot(v *state.Volume, s state.RestoredSnapshot, node string) error {
+	list := "see " + suggest.Inline("volume snapshot list", v.Namespace, v.Name)
+	if slices.Contains(v.Pool.Primary().Status.Reclaimed, s.ID) {
+		return api.NewError(api.CodeConflict, "restore a backup, or another snapshot; "+list,
+			"node %s has deleted snapshot %s of volume %s, because its storage pool was full", node, s.Name, v.Name)
+	}
+	return api.NewError(api.CodeConflict, list, "node %s does not have snapshot %s of volume %s: it was deleted, "+
+		"reclaimed for lack of space, or not replicated before a failover", node, s.Name, v.Name)
 }
 
 func restoredSnapshot(v *state.Volume, s *api.VolumeSnapshot) state.RestoredSnapshot {

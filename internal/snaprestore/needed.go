@@ -26,10 +26,10 @@ func Needed(snap *state.Snapshot) map[string][]Need {
 	}
 
 	for j := range snap.Jobs() {
-		r := j.Rollout
-		if r == nil || r.Latest == nil || r.Latest.Restored || j.Purge {
+		if !isUndoable(j) {
 			continue
 		}
+		r := j.Rollout
 
 		// A version that only scales the job counts the old allocations as serving, although the update continues.
 		isDeploying := !r.Ended() && (r.Latest.Served == nil || slices.ContainsFunc(r.Snapshots, isUnused))
@@ -46,6 +46,11 @@ func Needed(snap *state.Snapshot) map[string][]Need {
 		}
 	}
 	return needs
+}
+
+// isUndoable reports whether a job has an update whose data has not been restored.
+func isUndoable(j *state.Job) bool {
+	return j.Rollout != nil && j.Rollout.Latest != nil && !j.Rollout.Latest.Restored && !j.Purge
 }
 
 func isUnused(u state.UpdateSnapshot) bool { return !u.Used }
@@ -78,4 +83,25 @@ func JobOf(snap *state.Snapshot, volume, name string) *state.Job {
 		}
 	}
 	return nil
+}
+
+// Lost returns the name of a snapshot that undoes a job's latest update, and that the primary of a pool volume has
+// deleted to free space, or "".
+func Lost(snap *state.Snapshot, v *state.Volume) string {
+	m := v.Pool.Primary()
+	if m == nil || len(m.Status.Reclaimed) == 0 {
+		return ""
+	}
+
+	for j := range snap.Jobs() {
+		if !isUndoable(j) {
+			continue
+		}
+		for _, u := range snap.SnapshotsAfter(j, j.Rollout.Latest.First-1) {
+			if u.Volume == v.Key() && slices.Contains(m.Status.Reclaimed, u.ID) {
+				return u.Name
+			}
+		}
+	}
+	return ""
 }

@@ -32,3 +32,24 @@ func (i inspector) inspectHalt() {
 		"together with snapshot %s, so the volume's tasks were stopped. They start again once the pool has space.",
 		i.nodeName(i.v.NodeID), name), suggestions...)
 }
+
+// inspectUpdateSnapshot reports that a full pool has deleted the snapshot of a job's latest update, or is about to.
+func (i inspector) inspectUpdateSnapshot() {
+	m, node := i.v.Pool.Primary(), i.nodeName(i.v.NodeID)
+	if m == nil {
+		return
+	}
+
+	if name := snaprestore.Lost(i.snap, i.v); name != "" {
+		i.warn("the latest update cannot be undone", fmt.Sprintf("The storage pool of node %s was full, so it deleted "+
+			"snapshot %s to keep its volumes writable. Only a backup has the data from before that update. Add disk "+
+			"space, or delete volumes or snapshots on that node.", node, name))
+	}
+	if name := m.Status.AtRisk; name != "" {
+		export := i.suggest("Save the data from before the update", "export --snapshot "+suggest.Quote(name))
+		export.Command += " FILE"
+		i.warn("the snapshot of the latest update is at risk", fmt.Sprintf("If the storage pool of node %s fills up, "+
+			"it deletes snapshot %s to keep its volumes writable. Add disk space, or delete volumes or snapshots on "+
+			"that node.", node, name), export)
+	}
+}

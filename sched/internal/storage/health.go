@@ -117,6 +117,7 @@ func (i inspector) inspect() {
 	i.inspectLastFailover()
 	i.inspectDamage()
 	i.inspectHalt()
+	i.inspectUpdateSnapshot()
 }
 
 // finding returns a problem of the volume that suggests its status command.

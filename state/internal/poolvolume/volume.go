@@ -129,6 +129,10 @@ type PoolStatus struct {
 	// HaltedFor names the snapshot of an update for which the primary has stopped the volume's tasks, because the pool
 	// has no space for more changes. From level 8 on.
 	HaltedFor string `json:",omitempty"`
+	// AtRisk names the snapshot of a job's latest update while the primary's pool is short of space and may delete it.
+	AtRisk string `json:",omitempty"`
+	// Reclaimed has the IDs of the snapshots of updates that the primary lacks because its pool needed their space.
+	Reclaimed []string `json:",omitempty"`
 }
 
 // PoolMove is a planned change of the primary node, which loses no data.

@@ -199,6 +199,7 @@ func (m *Manager) maintainLoop(ctx context.Context) {
 		}
 		if len(deleted) > 0 {
 			m.interruptReaders()
+			m.noteReclaimed(deleted)
 		}
 		halted = m.followHalts(halted)
 

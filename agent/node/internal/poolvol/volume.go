@@ -52,6 +52,7 @@ type volume struct {
 	readers    map[string]*reader // the replicas that pull from this node, by node ID
 	inherited  bool               // readers includes the snapshots from before the node became the primary
 	growth     growth
+	reclaimed  []reclaimedSnapshot // not yet in the record
 
 	unit, skipped    []string // see record
 	announced        []string // the unit according to the primary's last response

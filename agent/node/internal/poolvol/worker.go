@@ -50,6 +50,8 @@ type record struct {
 	// Grows and CeilingMB are from the newest assignment. They let a restarted agent grow the volume without a leader.
 	Grows     bool  `json:",omitempty"`
 	CeilingMB int64 `json:",omitempty"`
+	// Reclaimed has the last snapshots of updates that the pool has deleted to free space.
+	Reclaimed []reclaimedSnapshot `json:",omitempty"`
 }
 
 // worker reconciles one volume. volume.control guards its fields, some of which shadow the published ones.
@@ -106,6 +108,9 @@ func (w *worker) accept(ctx context.Context, a *assignment) error {
 	}
 	w.assignment, w.status = a, state.PoolStatus{}
 	err := errors.Join(w.undelete(ctx), w.load(ctx))
+	if err == nil {
+		w.saveReclaimed(ctx)
+	}
 	if a != nil {
 		w.record.Key, w.record.Namespace, w.status.Epoch = a.Key, a.Namespace, a.Epoch
 	}
@@ -213,7 +218,7 @@ func (w *worker) describe() {
 	w.status.Generation, w.status.Keeps, w.status.Unit = 0, nil, w.record.Unit
 	w.status.CapacityMB = cmp.Or(w.status.CapacityMB, w.disk.Capacity>>20)
 	w.status.SnapshotsMB, w.status.Grows = w.pool.SnapshotSpace(w.id)>>20, w.record.Grows
-	w.status.HaltedFor = w.pool.HaltedFor(w.id)
+	w.describeUpdateSnapshots()
 	if w.hasData() && !w.status.Missing {
 		w.status.Generation = w.record.Generation
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -12,10 +11,7 @@ import (
 func limitDamageReport(s *state.PoolStatus, level int) {
 	unit := s.Unit[:min(len(s.Unit), state.MaxPoolVolumes)]
 	s.Unit, s.Repaired = nil, capped.Text(s.Repaired, maxNameBytes)
-	s.HaltedFor = capped.Text(s.HaltedFor, maxNameBytes)
-	if level < feature.DefaultSnapshots {
-		s.HaltedFor = ""
-	}
+	limitSnapshotReport(s, level)
 
 	for _, id := range unit {
 		s.Unit = append(s.Unit, capped.Text(id, maxNameBytes))
@@ -26,5 +22,5 @@ func limitDamageReport(s *state.PoolStatus, level int) {
 func damageDiffers(a, b *state.PoolStatus) bool {
 	return a.DiskFailed != b.DiskFailed || a.Damaged != b.Damaged || a.Unrepairable != b.Unrepairable ||
 		a.Repaired != b.Repaired || a.Mismatch != b.Mismatch || !slices.Equal(a.Unit, b.Unit) ||
-		a.SnapshotsMB != b.SnapshotsMB || a.HaltedFor != b.HaltedFor
+		a.SnapshotsMB != b.SnapshotsMB || snapshotReportDiffers(a, b)
 }

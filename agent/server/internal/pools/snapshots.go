@@ -1,7 +1,10 @@
 package pools
 
 import (
+	"slices"
+
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
@@ -15,8 +18,8 @@ type neededSnapshots struct {
 
 // complete adds the default schedule and the retention of update snapshots to a node's assignments.
 //
-// A change of a job does not end the node's request, so it arrives with the next one, within seconds. The node pins a
-// new snapshot by itself until then.
+// A change of a job does not end the node's request, so it arrives with the next one, within seconds. Until then, the
+// node keeps a new snapshot pinned.
 func (n *neededSnapshots) complete(snap *state.Snapshot, assignments []api.PoolAssignment) {
 	if snap.Level() < feature.DefaultSnapshots || len(assignments) == 0 {
 		return
@@ -41,4 +44,23 @@ func (n *neededSnapshots) complete(snap *state.Snapshot, assignments []api.PoolA
 			}
 		}
 	}
+}
+
+// limitSnapshotReport reduces the fields about the snapshots of updates to what a cluster of some level can store.
+func limitSnapshotReport(s *state.PoolStatus, level int) {
+	if level < feature.DefaultSnapshots {
+		s.HaltedFor, s.AtRisk, s.Reclaimed = "", "", nil
+		return
+	}
+
+	s.HaltedFor, s.AtRisk = capped.Text(s.HaltedFor, maxNameBytes), capped.Text(s.AtRisk, maxNameBytes)
+	s.Reclaimed = slices.Clone(s.Reclaimed[:min(len(s.Reclaimed), state.MaxRestorePoints)])
+	for i, id := range s.Reclaimed {
+		s.Reclaimed[i] = capped.Text(id, maxNameBytes)
+	}
+}
+
+// snapshotReportDiffers compares the fields about the snapshots of updates.
+func snapshotReportDiffers(a, b *state.PoolStatus) bool {
+	return a.HaltedFor != b.HaltedFor || a.AtRisk != b.AtRisk || !slices.Equal(a.Reclaimed, b.Reclaimed)
 }
