@@ -4,6 +4,7 @@
 //	NodeLoss        marks nodes as disconnected or down, subject to the eviction guard
 //	LaunchesExcept  starts the runs of periodic jobs that are due
 //	Conversions     turns directories into pool volumes
+//	AbortDrains     cancels the drains that have stopped a service for a volume that cannot leave
 //	Volumes         places the replicas of pool volumes, and moves them or fails them over
 //	RenewPods       starts deployments for pods whose variables have changed
 //	Reconcile       compares jobs with their allocations, and stops and places allocations

@@ -49,6 +49,9 @@ func volumeLeftover(v *state.Volume, n *state.Node, obstacles map[string]string,
 		left.Remedy = "Export or delete them. To list them: " + command("snapshot list")
 	case v.Pool == nil && v.Copy != nil:
 		left.Why, left.Remedy = "It is still being moved.", "Wait for that: "+command("status")
+	case v.Pool == nil && v.ConversionFailed:
+		left.Why = "It is a directory whose conversion has failed: " + v.Problem + "."
+		left.Remedy = "Resolve that, convert it, and drain the node again: " + command("convert")
 	case v.Pool == nil && !follows:
 		left.Why = "It is a directory, which a drain moves only if it is small and there is room for it."
 		left.Remedy = "Convert it, and drain the node again: " + command("convert")

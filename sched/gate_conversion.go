@@ -17,6 +17,11 @@ func Conversions(snap *state.Snapshot, now int64) (cmds []state.Command, wake in
 	return storage.Conversions(snap, now, func() *storage.Planner { return newVolumePlanner(snap, now) }), 0
 }
 
+// AbortDrains cancels the drains that have stopped a service for a volume that then could not leave its node.
+func AbortDrains(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	return storage.AbortDrains(snap, now, func() *storage.Planner { return newVolumePlanner(snap, now) }), 0
+}
+
 // gateConversion suspends the deadline of the groups that wait for a conversion.
 func gateConversion(d *jobDiff) {
 	if d.snap.Level() < feature.VolumeConversion {

@@ -38,6 +38,7 @@ func everyCommand() []Command {
 		AdvanceConversion{Term: 1, Op: ConversionEnd, Steps: []ConversionStep{{Volume: VolumeRef{"data", 3}}},
 			Problem: "full", Failed: true, Time: 16},
 		NoteDirectorySize{Term: 1, Volume: VolumeRef{"data", 3}, Size: DirectorySize{DataMB: 1, Files: 2}, Time: 16},
+		AbortDrain{Term: 1, NodeID: "n", StartedAt: 3, Time: 16},
 		RenewPods{Term: 1, Namespace: "default", JobID: "web", Time: 16},
 		StartExecJob{Namespace: "default", JobID: "web", Group: "g", Task: "t", RunID: "web/exec-1", Time: 16},
 		ReportPreparations{NodeID: "n", Status: map[string]PreparationStatus{"p": {Ready: true}}, Time: 16},

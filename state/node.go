@@ -87,6 +87,8 @@ type Node struct {
 	PublicAddress string `json:",omitempty"`
 	// Relay is set if an operator has approved the node as a relay between sites, see ApproveRelay. From level 5 on.
 	Relay bool `json:",omitempty"`
+	// DrainAborted is set from AbortDrain until a user starts or cancels a drain. From level 8 on.
+	DrainAborted bool `json:",omitempty"`
 }
 
 // Location returns the node's site and public address.

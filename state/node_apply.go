@@ -129,7 +129,8 @@ func nodeTable() tableSpec[Node] {
 		},
 		commands: []commandKind{
 			command[RegisterNode](), command[SetNodeStatus](), command[DeclareNodeLost](), command[SetEligibility](),
-			command[SetDrain](), command[EndDrains](), command[YieldAddress](), command[ApproveRelay](),
+			command[SetDrain](), command[EndDrains](), command[AbortDrain](), command[YieldAddress](),
+			command[ApproveRelay](),
 		},
 		topic: TopicNode, payload: func(n *Node) EventPayload { return EventPayload{Node: n} },
 		filterKeys: func(n *Node) []string { return []string{n.Name} },
@@ -213,6 +214,7 @@ func (t *tx) admitNode(n *Node) {
 	n.StatusUpdatedAt = t.now
 	n.Eligibility = NodeEligible
 	n.Returns, n.Drain, n.Relay = nil, nil, false
+	n.DrainAborted = false
 	t.requeueForFloatingIP(n)
 	t.numberNode(n)
 	n.CreateIndex, n.ModifyIndex = t.index, t.index
@@ -232,7 +234,7 @@ func (t *tx) mergeRegistration(old, n *Node) {
 	n.Eligibility = old.Eligibility
 	n.Returns = old.Returns
 	n.Generation = old.Generation
-	n.Drain, n.Relay = old.Drain, old.Relay
+	n.Drain, n.DrainAborted, n.Relay = old.Drain, old.DrainAborted, old.Relay
 	n.Number = old.Number
 	n.SharedIndex = old.SharedIndex
 	if n.Attributes[AttrShared] != old.Attributes[AttrShared] {
@@ -335,7 +337,7 @@ func (c SetDrain) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("drain node %q: %w", c.NodeID, ErrNotFound)
 	}
 	n := *old
-	n.Drain, n.Eligibility = nil, NodeIneligible
+	n.Drain, n.DrainAborted, n.Eligibility = nil, false, NodeIneligible
 	switch {
 	case c.Drain != nil:
 		drain := *c.Drain

@@ -114,7 +114,7 @@ func (c RemoveNode) apply(t *tx) (any, error) {
 		n.Status = NodeStatusDown
 		n.StatusDescription, n.StatusCause = "removed by an operator", cause.Removed.AtLevel(t.next.meta.Level)
 		n.StatusUpdatedAt = t.now
-		n.Drain = nil
+		n.Drain, n.DrainAborted = nil, false
 		n.Eligibility = NodeEligible
 		n.Returns = nil // if it rejoins, it is eligible like a new node
 		t.putNode(&n)

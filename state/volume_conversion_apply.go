@@ -165,7 +165,7 @@ func (c AdvanceConversion) apply(t *tx) (any, error) {
 		case ConversionRequest:
 			t.requestConversion(v, *c.Steps[i].Conversion)
 		case ConversionStop:
-			t.stopPrimaryUsers(v, fmt.Sprintf("volume %q is being converted", v.Name))
+			t.stopForCopy(v, fmt.Sprintf("volume %q is being converted", v.Name))
 			t.putVolume(v.inPhase(ConversionStopping))
 		case ConversionCopy:
 			if err := t.copyIntoPool(v.inPhase(ConversionCopying), c.Steps[i].Pool); err != nil {

@@ -462,11 +462,14 @@ func (t *tx) configureVolume(v *Volume, before, r *VolumeRequest) error {
 }
 
 // stopPrimaryUsers stops the allocations that mount a volume itself on its node.
-func (t *tx) stopPrimaryUsers(v *Volume, description string) {
+func (t *tx) stopPrimaryUsers(v *Volume, description string) { t.stopUsersFor(nil, v, description) }
+
+// stopUsersFor is like stopPrimaryUsers, with a cause that may be nil.
+func (t *tx) stopUsersFor(why *StopCause, v *Volume, description string) {
 	for _, old := range slices.Collect(t.next.AllocsByNode(v.NodeID)) {
 		if old.IsToRun() && t.next.usesImage(old, v.Key()) {
 			a := *old
-			a.DesiredStatus, a.DesiredDescription = DesiredStop, description
+			a.DesiredStatus, a.DesiredDescription, a.DesiredCause = DesiredStop, description, why
 			t.putAlloc(&a)
 			t.markUnplanned(&a)
 		}

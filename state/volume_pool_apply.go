@@ -147,7 +147,7 @@ func (t *tx) putPoolVolume(v *Volume) {
 	}
 	switch {
 	case v.Pool.Frozen():
-		t.stopPrimaryUsers(v, fmt.Sprintf("volume %q is moving to node %s", v.Name, t.next.nodeName(v.Pool.Move.To)))
+		t.stopForCopy(v, fmt.Sprintf("volume %q is moving to node %s", v.Name, t.next.nodeName(v.Pool.Move.To)))
 	case primary != v.NodeID && primary != "":
 		t.stopPrimaryUsers(v, fmt.Sprintf("volume %q failed over to node %s", v.Name, t.next.nodeName(primary)))
 	}

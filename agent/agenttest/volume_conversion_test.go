@@ -72,6 +72,20 @@ func (j *journal) enlarge(via *Node, name string) {
 	}
 }
 
+// breakConversion makes the copy of the directory pg fail.
+func (j *journal) breakConversion(via *Node) {
+	root, err := os.OpenRoot(j.c.waitVolume(via, "pg").Path)
+	if err != nil {
+		j.t.Fatal(err)
+	}
+	defer root.Close()
+
+	tooLongToCopy := strings.Repeat(strings.Repeat("x", 250)+"/", 40)
+	if err := root.MkdirAll(tooLongToCopy, 0o700); err != nil {
+		j.t.Fatal(err)
+	}
+}
+
 func (j *journal) drain(n *Node) {
 	drain := api.DrainRequest{DrainSpec: &api.DrainSpec{Deadline: time.Hour}}
 	if _, err := n.API.DrainNode(j.t.Context(), n.ID(), drain, api.WriteOptions{}); err != nil {
@@ -104,16 +118,7 @@ func TestUpdateLeavesADirectoryThatHasJustGrown(t *testing.T) {
 
 func TestFailedConversionIsNotRepeated(t *testing.T) {
 	withDirectories(t, 1, func(t *testing.T, j *journal, home *Node) {
-		root, err := os.OpenRoot(j.c.waitVolume(home, "pg").Path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer root.Close()
-		tooLongToCopy := strings.Repeat(strings.Repeat("x", 250)+"/", 40)
-		if err := root.MkdirAll(tooLongToCopy, 0o700); err != nil {
-			t.Fatal(err)
-		}
-
+		j.breakConversion(home)
 		j.c.submit(home, directoryJob("2"))
 		failed := j.wantRestart(2, home, api.VolumeTypeCreated)
 		if !failed.ConversionFailed || failed.Problem == "" {
@@ -170,6 +175,23 @@ func TestDrainTakesDirectoriesAlong(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+func TestServiceReturnsIfItsConversionFailsInADrain(t *testing.T) {
+	withDirectories(t, 1, func(t *testing.T, j *journal, home *Node) {
+		j.breakConversion(home)
+		j.drain(home)
+		j.wantRestart(2, home, api.VolumeTypeCreated)
+
+		n, _, err := home.API.Node(t.Context(), home.ID(), api.QueryOptions{})
+		if err != nil || n.Drain || !n.DrainAborted {
+			t.Errorf("the node is %+v; error: %v", n, err)
+		}
+		plan, err := home.API.PlanDrain(t.Context(), home.ID(), api.DrainSpec{})
+		if text := fmt.Sprintf("%+v", plan); err != nil || !strings.Contains(text, "conversion has failed") {
+			t.Errorf("the plan is %s; error: %v", text, err)
+		}
 	})
 }
 

@@ -140,6 +140,7 @@ func (sc *scheduler) steps(ctx context.Context) []step {
 		{"handle node loss", sc.nodeLoss},
 		{"launch periodic jobs", launch},
 		{"convert directories", sched.Conversions},
+		{"abort drains", sched.AbortDrains},
 		{"tend pool volumes", sc.tendPoolVolumes},
 		{"renew pods", sc.renewPods},
 		{"delete exec jobs", sc.execJobs.purge},

@@ -32,6 +32,7 @@ const (
 	Replaced     Code = "replaced"      // by another version of its job
 	Fenced       Code = "fenced"        // while it should run
 	NodeExcluded Code = "node_excluded" // its sysbatch job no longer runs on that node
+	VolumeCopied Code = "volume_copied" // its volume is being moved or converted; from level 8 on
 )
 
 // Why a version of a job was created.

@@ -22,6 +22,24 @@ func (o *overview) checkReadyNode(n *state.Node) {
 	o.checkDNS(n)
 	o.checkShares(n)
 	o.checkDrivers(n)
+	o.checkAbortedDrain(n)
+}
+
+// checkAbortedDrain reports a drain that the cluster has canceled, because no client may have been monitoring it.
+func (o *overview) checkAbortedDrain(n *state.Node) {
+	if !n.DrainAborted {
+		return
+	}
+
+	o.warn(state.Problem{
+		Kind: state.ProblemNode, Subject: nodeSubject(n), What: "drain has failed",
+		Why: "A service was stopped for a volume that then could not leave the node. The drain was canceled and the " +
+			"node is eligible again, so that the service can run there.",
+		Suggestions: []state.Suggested{
+			{Text: "List what cannot leave", Command: nodeCommand("drain --dry-run", n)},
+			{Text: "Dismiss this warning", Command: nodeCommand("drain --disable", n)},
+		},
+	})
 }
 
 func nodeSubject(n *state.Node) state.Subject {

@@ -100,10 +100,10 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 	case d.monitor:
 		if !n.Drain {
 			_, err := fmt.Fprintf(a.Out, "Node %s is not draining.\n", label)
-			if err == nil && n.SchedulingEligibility != state.NodeEligible { // the drain may have just ended
-				err = checkDrained(ctx, c, n)
+			if err != nil {
+				return err
 			}
-			return err
+			return checkLastDrain(ctx, c, n)
 		}
 	case d.disable:
 		req := api.DrainRequest{MarkEligible: !d.keepIneligible}

@@ -90,6 +90,8 @@ func (m *DrainMonitor) poll(ctx context.Context) (done bool, err error) {
 				AllocNames(m.Remaining), reason))
 		}
 		return false, err
+	case n.DrainAborted:
+		return true, abortedDrainError(ctx, m.Client, m.Node)
 	case n.Eligibility == state.NodeEligible || len(m.Remaining) > 0:
 		return true, fmt.Errorf("the drain of node %s was canceled with %s remaining", n.Name,
 			humanize.Plural(len(m.Remaining), "allocation"))

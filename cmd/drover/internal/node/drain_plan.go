@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -68,6 +69,30 @@ func checkDrained(ctx context.Context, c *api.Client, n api.NodeListItem) error 
 		return fmt.Errorf("the drain of node %s has ended, but its result is unknown: %w", n.Name, err)
 	}
 	return leftoverError("the drain of node "+n.Name+" has left", plan.Remaining)
+}
+
+// checkLastDrain returns the result of a drain that may have just ended.
+func checkLastDrain(ctx context.Context, c *api.Client, n api.NodeListItem) error {
+	switch view, _, err := c.Node(ctx, n.ID, api.QueryOptions{}); {
+	case err != nil:
+		return err
+	case view.DrainAborted:
+		return abortedDrainError(ctx, c, n)
+	case view.Eligibility != state.NodeEligible:
+		return checkDrained(ctx, c, n)
+	}
+	return nil
+}
+
+// abortedDrainError describes a drain that the cluster has canceled.
+func abortedDrainError(ctx context.Context, c *api.Client, n api.NodeListItem) error {
+	aborted := fmt.Errorf("the drain of node %s has failed, because a volume could not leave; the node is eligible "+
+		"again, so that its services can run there", n.Name)
+	plan, err := c.PlanDrain(ctx, n.ID, api.DrainSpec{})
+	if err != nil {
+		return errors.Join(aborted, err)
+	}
+	return errors.Join(aborted, leftoverError("It would have left", plan.Remaining))
 }
 
 // leftoverError describes what a drain leaves behind, or returns nil if there is nothing.
