@@ -82,12 +82,26 @@ func (d *drainPlanner) localVolumes(n *state.Node, except []string) (all []state
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(n.HostVolumes)) {
-		if v := n.HostVolumes[key]; !v.Made && !v.Shared && !v.ReadOnly {
+		if v := n.HostVolumes[key]; !v.Made && !v.Shared && !v.ReadOnly && d.storesDataIn(key) {
 			add(d.snap.VolumeOwner(key), "It is a host volume, which the drain does not move.",
 				"Copy its files elsewhere, and remove its host_volume block from the node's configuration")
 		}
 	}
 	return all
+}
+
+// storesDataIn reports whether a job, which may be stopped, writes to the volume with a key. What a system job writes
+// belongs to its node, and is not expected to leave it.
+func (d *drainPlanner) storesDataIn(key string) bool {
+	for j := range d.snap.Jobs() {
+		writes := func(use state.VolumeUse) bool {
+			return !use.ReadOnly && d.snap.VolumeKey(j.Namespace, use.Name, use.Named) == key
+		}
+		if !state.OnEveryNode(j.Type) && slices.ContainsFunc(j.VolumeUses(), writes) {
+			return true
+		}
+	}
+	return false
 }
 
 // servicesDown describes the groups of services that a drain of the node leaves without any allocation.

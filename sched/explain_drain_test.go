@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -46,4 +47,25 @@ func TestPlanDrain(t *testing.T) {
 	if DefaultOptions().PlanDrain(w.snap(), "n9", state.Drain{}, w.now) != nil {
 		t.Error("got a plan for a node that does not exist")
 	}
+}
+
+func TestDrainNamesOnlyAHostVolumeWithData(t *testing.T) {
+	isLeft := func(c *st.Cluster) bool {
+		plan := DefaultOptions().PlanDrain(c.Snapshot(), "a", state.Drain{}, c.Now)
+		return len(plan.Left) == 1 && plan.Left[0].Name == "data"
+	}
+	hostVolume := func(c *st.Cluster) {
+		c.Delete(c.Volume)
+		c.Delete(c.Alloc)
+		c.Node("a").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}}
+	}
+
+	st.Check(t, st.All(st.NoSingleton, hostVolume), isLeft, st.Cases[bool]{
+		true: {"written": nil, "by a stopped job": func(c *st.Cluster) { c.Job.Stop = true }},
+		false: {
+			"unused":     func(c *st.Cluster) { c.Delete(c.Job) },
+			"only read":  st.ReadOnly,
+			"system job": func(c *st.Cluster) { c.Job.Type = state.JobTypeSystem },
+		},
+	})
 }
