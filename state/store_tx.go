@@ -114,6 +114,7 @@ func (t *tx) equalsSavedVersion(j *Job) bool {
 }
 
 func (t *tx) removeJob(j *Job) {
+	t.recordWriters(j)
 	jobRows(t.next).remove(t, rowKey(j.Namespace, j.ID))
 	t.touchJob(j.Namespace, j.ID)
 	t.leaveStack(j)

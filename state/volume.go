@@ -57,9 +57,11 @@ type Volume struct {
 	Origin string `json:",omitempty"`
 	// Keep is set with Deleted if the nodes keep the data, so that the deletion can be undone. From level 8 on.
 	Keep KeptData `json:",omitzero"`
+	// HadOneWriter is set if the last deleted job that wrote to it did so without replicas. From level 8 on.
+	HadOneWriter bool `json:",omitempty"`
 
 	// Conversion is set while a directory becomes a pool volume, and Size is the directory's last measurement.
-	// ConversionFailed keeps the leader from trying again by itself. From level 8 on.
+	// ConversionFailed prevents further automatic attempts. From level 8 on.
 	Conversion       *VolumeConversion `json:",omitempty"`
 	Size             *DirectorySize    `json:",omitempty"`
 	ConversionFailed bool              `json:",omitempty"`

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/dataguard"
 	"github.com/drover-io/drover/api/server/internal/podlife"
 	"github.com/drover-io/drover/api/server/internal/served"
 	"github.com/drover-io/drover/internal/convert/origin"
@@ -255,7 +256,8 @@ func revertedSpec(snap *state.Snapshot, old *state.Job, to uint64) (_ *state.Job
 	if warnings, err = keepImageVolumes(snap, j, nil); err != nil {
 		return nil, nil, err
 	}
-	return j, slices.Concat(warnings, podlife.Keep(snap, j), origin.RevertWarnings(j, old)), nil
+	return j, slices.Concat(warnings, dataguard.StopFirst(snap, j), podlife.Keep(snap, j),
+		origin.RevertWarnings(j, old)), nil
 }
 
 // preserveSettings copies the counts and resources that req preserves from old to job.

@@ -12,8 +12,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const shareMode = `access_mode = "single-node-multi-writer"`
-
 // Change is a version of a job that is about to be stored.
 type Change struct {
 	Job    *state.Job
@@ -23,23 +21,15 @@ type Change struct {
 
 // Check returns why a change is refused, or nil.
 func Check(snap *state.Snapshot, change Change) error {
-	job := change.Job
-	if snap.Level() < feature.GrowingVolumes || job.Stop {
+	// The count of a stopped job is checked when it is set, because starting the job does not change it.
+	if snap.Level() < feature.GrowingVolumes || (change.Job.Stop && !change.Scales) {
 		return nil
 	}
 
-	c := checker{Change: change, snap: snap}
-	if old := snap.Job(job.Namespace, job.ID); old != nil && !old.Purge {
-		c.old = old
-	}
-
+	c := newChecker(snap, change)
 	refusal := c.renamedStickyDisk()
-	for i := range job.TaskGroups {
-		g := &job.TaskGroups[i]
-		refusal = cmp.Or(refusal, c.canaryWithoutDisk(g))
-		for _, label := range slices.Sorted(maps.Keys(g.Volumes)) {
-			refusal = cmp.Or(refusal, c.secondWriter(g, label), c.otherProjectsVolume(g.Volumes[label]))
-		}
+	for i := range c.Job.TaskGroups {
+		refusal = cmp.Or(refusal, c.group(&c.Job.TaskGroups[i]))
 	}
 	if refusal == nil {
 		return nil
@@ -47,10 +37,49 @@ func Check(snap *state.Snapshot, change Change) error {
 	return refusal
 }
 
+// StopFirst removes the canaries and the surge of the groups that Check would refuse for them, and returns a warning
+// for each. It is for an earlier version, whose file a user may not have. job may be a shallow copy of a row.
+func StopFirst(snap *state.Snapshot, job *state.Job) (warnings []string) {
+	if snap.Level() < feature.GrowingVolumes {
+		return nil
+	}
+
+	c := newChecker(snap, Change{Job: job})
+	job.TaskGroups = slices.Clone(job.TaskGroups)
+	for i := range job.TaskGroups {
+		g := &job.TaskGroups[i]
+		if !overlaps(g) || c.group(g) == nil {
+			continue
+		}
+
+		g.Update.Canary, g.Update.AutoPromote, g.Update.MaxSurge = 0, false, nil
+		warnings = append(warnings, fmt.Sprintf("group %q keeps data, so its updates now stop the old allocation "+
+			"first, without canary and max_surge", g.Name))
+	}
+	return warnings
+}
+
 type checker struct {
 	Change
 	snap *state.Snapshot
 	old  *state.Job // nil for a new job
+}
+
+func newChecker(snap *state.Snapshot, change Change) checker {
+	c := checker{Change: change, snap: snap}
+	if old := snap.Job(c.Job.Namespace, c.Job.ID); old != nil && !old.Purge {
+		c.old = old
+	}
+	return c
+}
+
+// group returns why a group of the changed job is refused, or nil.
+func (c checker) group(g *state.TaskGroup) *api.Error {
+	refusal := c.canaryWithoutDisk(g)
+	for _, label := range slices.Sorted(maps.Keys(g.Volumes)) {
+		refusal = cmp.Or(refusal, c.secondWriter(g, label), c.otherProjectsVolume(g.Volumes[label]))
+	}
+	return refusal
 }
 
 func (c checker) refuse(hint, format string, args ...any) *api.Error {
@@ -68,96 +97,6 @@ func (c checker) oldGroup(name string) *state.TaskGroup {
 // replaces reports whether the change gives a stored group other tasks or checks, for which it gets canaries.
 func (c checker) replaces(group string) bool {
 	return !state.SameWork(c.old, c.Job, group) || !state.SameWatch(c.old, c.Job, group)
-}
-
-// secondWriter refuses a service whose allocations would write to a volume at the same time, unless its file says that
-// they may. A Compose file says so with replicas or start-first, because it has no key for an access mode.
-func (c checker) secondWriter(g *state.TaskGroup, label string) *api.Error {
-	r, old := g.Volumes[label], c.oldGroup(g.Name)
-	key := c.snap.VolumeKey(c.Job.Namespace, r.SourceOf(0), false)
-	v := c.snap.Volume(key)
-
-	hasAccessMode := v != nil && (v.Remote() || len(v.AccessModes) == 1)
-	fromCompose := followsDocker(g) && !c.Scales
-	if c.Job.Type != state.JobTypeService || hasAccessMode || fromCompose || !writesWithoutMode(g, label) {
-		return nil
-	}
-
-	// What the stored version does already is not a change.
-	if old != nil && (old.Volumes[label].Source != r.Source || !writesWithoutMode(old, label)) {
-		old = nil
-	}
-
-	switch isClusterVolume := v != nil || r.Create || r.CapacityMB > 0; {
-	case isClusterVolume:
-		return cmp.Or(c.replicatedWriter(old, g, label), c.overlappingWriter(old, g, label))
-	case c.isLocalHostVolume(key): // replicas on other nodes have their own directories
-		return c.overlappingWriter(old, g, label)
-	}
-	return nil
-}
-
-// replicatedWriter refuses a writer's second allocation. old is the stored group if it is a writer too, or nil.
-func (c checker) replicatedWriter(old, g *state.TaskGroup, label string) *api.Error {
-	if !hasSeveralWriters(g, label) || (old != nil && (hasSeveralWriters(old, label) || c.sharedEarlier(g, label))) {
-		return nil
-	}
-
-	hint := "set per_alloc = true to give each its own volume, or " + shareMode + " if they can share it"
-	if followsDocker(g) {
-		hint = "if they can share it, set deploy.replicas in the Compose file"
-	}
-	return c.refuse(hint, "up to %d allocations of group %q would write to volume %q, which corrupts a database",
-		g.MaxCount(), g.Name, g.Volumes[label].Source)
-}
-
-// sharedEarlier reports whether a stored version had several writers with the same tasks. A group that was stopped or
-// scaled down may return to its replicas.
-func (c checker) sharedEarlier(g *state.TaskGroup, label string) bool {
-	return slices.ContainsFunc(c.snap.JobVersions(c.old.Namespace, c.old.ID), func(v *state.Job) bool {
-		earlier := v.Group(g.Name)
-		if earlier == nil || v.CreateIndex != c.old.CreateIndex { // the version may be that of a deleted namesake
-			return false
-		}
-		return hasSeveralWriters(earlier, label) && state.SameWork(v, c.Job, g.Name)
-	})
-}
-
-// overlappingWriter is like replicatedWriter for the allocations that an update starts early.
-func (c checker) overlappingWriter(old, g *state.TaskGroup, label string) *api.Error {
-	startsNoUpdate := old != nil && overlaps(old) && !c.replaces(g.Name)
-	if !overlaps(g) || startsNoUpdate {
-		return nil
-	}
-
-	hint := "set canary = 0 and max_surge = 0 in the group's update block, or " + shareMode + " if they can share it"
-	return c.refuse(hint, "during an update, the old and the new allocations of group %q would write to volume %q, "+
-		"which corrupts a database", g.Name, g.Volumes[label].Source)
-}
-
-// isLocalHostVolume reports whether a node offers a directory of its own disk under a key.
-func (c checker) isLocalHostVolume(key string) bool {
-	for n := range c.snap.PresentNodes() {
-		if host, offered := n.HostVolumes[key]; offered && !host.Shared && !host.ReadOnly {
-			return true
-		}
-	}
-	return false
-}
-
-// writesWithoutMode reports whether a group writes to a volume, and nothing in its job limits or permits other writers.
-func writesWithoutMode(g *state.TaskGroup, label string) bool {
-	return g.Volumes[label].AccessMode == "" && !g.Singleton && g.Writes(label)
-}
-
-func hasSeveralWriters(g *state.TaskGroup, label string) bool {
-	return g.MaxCount() > 1 && !g.Volumes[label].PerAlloc && g.MaxParallel != 1
-}
-
-// overlaps reports whether an update starts a new allocation before the old one has stopped.
-func overlaps(g *state.TaskGroup) bool {
-	surges := g.Update.MaxSurge != nil && *g.Update.MaxSurge > 0
-	return g.Update.Canary > 0 || surges
 }
 
 // followsDocker reports whether a group was converted from a Compose file.
