@@ -14,7 +14,7 @@ const (
 	GrowthRefusedByError   = poolvolume.RefusedByError   // see PoolStatus.Problem
 )
 
-// GrowsOn reports whether a pool volume grows by itself while a node is its primary.
+// GrowsOn reports whether a pool volume grows automatically while a node is its primary.
 func (s *Snapshot) GrowsOn(v *Volume, nodeID string) bool {
 	n := s.Node(nodeID)
 	return v.Pool.Grows && !v.Deleted && n != nil && n.Level >= feature.GrowingVolumes

@@ -241,7 +241,7 @@ type directory struct {
 	pool       *state.PoolVolume
 }
 
-// automatic returns the conversion that the leader may start by itself or has started, or why there is none. with are
+// automatic returns the conversion that the leader may start unasked or has started, or why there is none. with are
 // the results for other directories that are converted at the same time.
 func automatic(snap *state.Snapshot, key, cause string, with ...*state.PoolVolume) (d directory, err error) {
 	if d.Volume, err = snap.Convertible(key); err != nil {

@@ -283,7 +283,7 @@ func PoolAfterDrain(snap *state.Snapshot, key string) *state.PoolVolume {
 	return d.pool
 }
 
-// joinIdle merges the volumes that a job without allocations of its own mounts together, so that it can still start
+// joinIdle merges the volumes that a stopped, periodic or parameterized job mounts together, so that it can still start
 // after a drain. The image of a converted directory does not record what it was written with.
 func joinIdle(snap *state.Snapshot, byKey map[string]*unit) {
 	if snap.Level() < feature.VolumeConversion {

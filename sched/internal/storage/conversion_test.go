@@ -86,7 +86,7 @@ func TestReplacedWriterConvertsASmallDirectory(t *testing.T) {
 		},
 		"": {
 			"running":             st.Running,
-			"exited by itself":    st.All(st.Running, completed),
+			"task has completed":  st.All(st.Running, completed),
 			"job is stopped":      stopped,
 			"scaled to zero":      func(c *st.Cluster) { c.Job.TaskGroups[0].Count = 0 },
 			"not finalized":       func(c *st.Cluster) { c.Level = 7 },

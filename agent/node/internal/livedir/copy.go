@@ -150,7 +150,7 @@ func (c *copier) copyRange(ctx context.Context, from, to *os.File, start, end in
 	return context.Cause(ctx)
 }
 
-// pathOf returns a path that leads to an open file itself, even if that is a symbolic link.
+// pathOf returns a path that names an open file, even if that is a symbolic link.
 func pathOf(f *os.File) string { return fmt.Sprint("/proc/self/fd/", f.Fd()) }
 
 // metadata is what a file has apart from its contents.

@@ -113,7 +113,7 @@ func (c checker) overlappingWriter(old, g *state.TaskGroup, label string) *api.E
 		"which corrupts a database", g.Name, g.Volumes[label].Source)
 }
 
-// isLocalHostVolume reports whether a node offers a directory of its own disk under a key.
+// isLocalHostVolume reports whether a node offers a directory on a local disk under a key.
 func (c checker) isLocalHostVolume(key string) bool {
 	for n := range c.snap.PresentNodes() {
 		if host, offered := n.HostVolumes[key]; offered && !host.Shared && !host.ReadOnly {
