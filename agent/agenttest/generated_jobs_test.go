@@ -77,6 +77,7 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,run,unreachable-image,break,break:503541", // a renamed group's serving allocation was not counted
 
 		"nodes:1,add-volume,run,volume-create",
+		"nodes:3,add-unsized-volume,run,release,break",
 		"nodes:1,add-volume,add-task:223504,run,missing-secret:33",
 		"nodes:1,add-volume,add-task:223504,run,missing-secret:33002", // a poststart task got an empty item
 		"nodes:1,subdomain,time-limit:411411,run,rename-service",

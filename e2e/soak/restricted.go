@@ -26,11 +26,21 @@ func writeWorkloadImage(program, dir string) (string, error) {
 // ImportLinkedImage imports an image whose /alloc resolves to /var until /local is mounted.
 func (c *cluster) ImportLinkedImage(ctx context.Context, name string) error {
 	links := map[string]string{"/alloc": "/local/l", "/local/l": "/var"}
-	img, err := image.Build(c.workload, image.Config{Links: links})
+	return c.importImage(ctx, name, image.Config{Links: links})
+}
+
+func (c *cluster) ImportVolumeImage(ctx context.Context, name, volume string) error {
+	shell := map[string]string{"/bin/sh": filepath.Base(c.workload)}
+	return c.importImage(ctx, name, image.Config{Links: shell, Volumes: []string{volume}})
+}
+
+// importImage imports an image of the workload.
+func (c *cluster) importImage(ctx context.Context, name string, config image.Config) error {
+	img, err := image.Build(c.workload, config)
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(c.bed.Dir, "linked.tar")
+	path := filepath.Join(c.bed.Dir, "imported.tar")
 	if err := image.WriteTar(img, path, name); err != nil {
 		return err
 	}

@@ -84,6 +84,14 @@ func (m *model) busyDatabaseRestores(ctx context.Context) error {
 		return err
 	}
 
+	v, _, err := m.cluster.API(m.nextNode()).Volume(ctx, bankVolume, api.QueryOptions{})
+	if err != nil {
+		return err
+	}
+	if v.Pool == nil || !v.Pool.Grows {
+		return fmt.Errorf("a volume with default settings is not a pool volume that grows: %+v", v.Volume)
+	}
+
 	m.log("backup create after %d transfers", committed)
 	b, err := m.cluster.API(m.nextNode()).CreateBackup(ctx, nil)
 	if err != nil {

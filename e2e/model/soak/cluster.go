@@ -129,6 +129,8 @@ type Kernel interface {
 	Upgrade(ctx context.Context, node int, rollBack bool) error
 	// ImportLinkedImage imports an image of the workload in which /alloc is a symbolic link into /local.
 	ImportLinkedImage(ctx context.Context, name string) error
+	// ImportVolumeImage imports an image of the workload that declares a VOLUME.
+	ImportVolumeImage(ctx context.Context, name, volume string) error
 	// Path translates an absolute path of a machine to one of this program. Each machine has its own /run.
 	Path(node int, name string) string
 	// FreeBytes returns the free space in a machine's data directory. It fails unless the test created that disk.

@@ -40,6 +40,7 @@ func rules(want *jobgen.Job) []rule {
 		{"replicas", replicasRun}, {"replicas", batchCompletes}, {"reruns", batchRunsOnce},
 		{"addresses", addressesAreUnique}, {"addresses", portsRespond},
 		{"templates", templatesAreRendered}, {"volumes", volumesKeepData}, {"volumes", eachTask(volumeSettingsApply)},
+		{"volumes", eachTask(imageVolumeKeepsData)},
 		{"environment", eachTask(environmentIsSet)}, {"secrets", eachTask(secretIsDelivered)},
 		{"order", eachTask(initTasksRanInOrder)}, {"container", eachTask(containerSettingsApply)},
 		{"mounts", eachTask(containerMountsApply)},
@@ -337,18 +338,34 @@ func templatesAreRendered(_ context.Context, o *outcome) error {
 func volumesKeepData(_ context.Context, o *outcome) error {
 	for _, t := range o.tasks {
 		for _, name := range t.group.Volumes {
-			file, want := t.volumePath(name+"/marker"), o.site.Namespace+"/"+name
-
-			if !slices.Contains(o.marked, name) {
-				if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
-					return err
-				}
-				o.marked = append(o.marked, name)
-			}
-			if got, err := os.ReadFile(file); string(got) != want {
-				return errors.Join(fmt.Errorf("%s sees %q in volume %s", o.describe(t.Process), got, want), err)
+			if err := o.checkMarker(t, name, t.volumePath(name)); err != nil {
+				return err
 			}
 		}
+	}
+	return nil
+}
+
+// imageVolumeKeepsData is like volumesKeepData for the VOLUME of an image. Under another name, a task has another one.
+func imageVolumeKeepsData(o *outcome, t runningTask) error {
+	if !t.spec.ImageVolume || o.site.Simulated {
+		return nil
+	}
+	return o.checkMarker(t, o.want.Name+"."+t.group.Name+"."+t.spec.Name, t.Path(jobgen.ImageVolumePath))
+}
+
+// checkMarker checks that a task sees the marker of a volume in dir. The first call for a volume writes it.
+func (o *outcome) checkMarker(t runningTask, volume, dir string) error {
+	file, want := dir+"/marker", o.site.Namespace+"/"+volume
+	if !slices.Contains(o.marked, volume) {
+		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
+			return err
+		}
+		o.marked = append(o.marked, volume)
+	}
+
+	if got, err := os.ReadFile(file); string(got) != want {
+		return errors.Join(fmt.Errorf("%s sees %q in volume %s", o.describe(t.Process), got, want), err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (t *trial) updates() (all []update) {
 		if g == nil {
 			continue
 		}
-		isExclusive := len(old.Volumes)+len(g.Volumes) > 0 || g.HasStaticPort()
+		isExclusive := old.KeepsData() || g.KeepsData() || g.HasStaticPort()
 		stopsFirst := isExclusive || next.Type != "service" || g.Update == jobgen.StopFirst || g.Update.StopsAll()
 		if old.Scaling != jobgen.ToZero && slices.ContainsFunc(g.Tasks, (*jobgen.Task).FailsPreparation) {
 			stopsFirst = false // the replacement is never prepared

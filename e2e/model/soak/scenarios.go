@@ -51,6 +51,15 @@ type scenarioRunner struct {
 // each rule that is violated, its error has the job files of the smallest scenario and the command that repeats it.
 func RunScenarios(ctx context.Context, c Cluster, scenarios []jobgen.Scenario, o ScenarioOptions) error {
 	r := &scenarioRunner{ScenarioOptions: o, model: newModel(c, Options{ConvergeTimeout: o.Timeout})}
+	if r.model.kernel != nil {
+		importImage := func() error {
+			return r.model.kernel.ImportVolumeImage(ctx, jobgen.VolumeImage, jobgen.ImageVolumePath)
+		}
+		if err := r.model.eventually(ctx, importImage); err != nil {
+			return fmt.Errorf("import %s: %w", jobgen.VolumeImage, err)
+		}
+	}
+
 	smallest, failures := map[string]*failure{}, 0
 	r.runAll(ctx, scenarios, func(_ int, f *failure) bool {
 		if other := smallest[f.rule]; other == nil || jobgen.Compare(f.trial.scenario, other.trial.scenario) < 0 {

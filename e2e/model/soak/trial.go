@@ -34,7 +34,7 @@ type trial struct {
 	unreported error        // see deadRoutesAreReported
 	before     []Process    // the job's processes before the current step
 	ports      map[int]bool // every port that the job has bound or published
-	marked     []string     // the volumes to which volumesKeepData has written
+	marked     []string     // the volumes to which checkMarker has written
 }
 
 // newTrial returns a trial with a unique ID. Trials that run at the same time need different slots.
@@ -222,7 +222,7 @@ func (t *trial) prepare(ctx context.Context) error {
 			req := api.VolumeCreateRequest{Name: name, NodeID: n.ID}
 			if jobgen.InPool(name) {
 				req.CapacityMinMB, req.Policy = 16, &state.VolumePolicy{Replicas: min(1, len(t.nodes)-1)}
-			} else {
+			} else if !jobgen.Unsized(name) {
 				req.Type = api.VolumeTypeCreated
 			}
 			return errOf(c.CreateVolume(ctx, req, w))

@@ -25,6 +25,8 @@ func changes() []change {
 		{"before", 6, 1, func(e *editor) { toggle(&e.job.Before) }},
 		{"newer-images", 2, 1, func(e *editor) { e.job.NewerImages = oneOf(e, "auto", "ignore", "") }},
 		{"multiregion", 2, 1, func(e *editor) { toggle(&e.job.Multiregion) }},
+		{"image-volume", 4, 0, func(e *editor) { e.task().ImageVolume = true }},
+		{"add-unsized-volume", 2, 1, addUnsizedVolume},
 	}...)
 }
 
@@ -283,6 +285,10 @@ func addUpstream(e *editor) {
 
 func addPoolVolumes(e *editor) {
 	e.group.Volumes = append(e.group.Volumes, e.job.newName(poolPrefix), e.job.newName(poolPrefix))
+}
+
+func addUnsizedVolume(e *editor) {
+	e.group.Volumes = append(e.group.Volumes, e.job.newName(unsizedPrefix))
 }
 
 func setMaxLoss(e *editor) {

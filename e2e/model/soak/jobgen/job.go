@@ -57,6 +57,11 @@ const poolPrefix = "pool"
 // InPool reports whether one of Group.Volumes is a pool volume.
 func InPool(volume string) bool { return strings.HasPrefix(volume, poolPrefix) }
 
+const unsizedPrefix = "unsized"
+
+// Unsized reports whether one of Group.Volumes is created without a type or a size.
+func Unsized(volume string) bool { return strings.HasPrefix(volume, unsizedPrefix) }
+
 // Values of Group.AllowFrom.
 const (
 	AllowIngress = `["ingress"]`
@@ -112,7 +117,11 @@ type Task struct {
 	AsInDocker     bool   // docker_defaults, domainname, cpu_cfs_quota and the owner of an executable tmpfs
 	NoTaskDirs     bool   // mount_task_dirs = false
 	Tmpfs          string // "exec" or "noexec" if a tmpfs is mounted at TmpfsPath
+	ImageVolume    bool   // it runs VolumeImage, unless the job is simulated
 }
+
+// VolumeImage is an image of the workload that declares ImageVolumePath as a VOLUME.
+const VolumeImage, ImageVolumePath = "example.test/stateful:1", "/state"
 
 // Values of Task.Broken with which the task cannot start.
 const (
@@ -283,6 +292,13 @@ func (g *Group) Network(t *Task) string {
 // HasStaticPort reports whether a node has room for only one of the group's allocations.
 func (g *Group) HasStaticPort() bool {
 	return slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Static != 0 })
+}
+
+// KeepsData reports whether the group has a volume, which may be that of an image.
+func (g *Group) KeepsData() bool { return len(g.Volumes) > 0 || g.hasImageVolume() }
+
+func (g *Group) hasImageVolume() bool {
+	return slices.ContainsFunc(g.Tasks, func(t *Task) bool { return t.ImageVolume })
 }
 
 // Misbound reports whether a task listens on a wrong port or address.

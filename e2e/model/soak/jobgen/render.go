@@ -291,8 +291,13 @@ func (f *file) config(g *Group, t *Task) {
 	}
 	isMixed := slices.ContainsFunc(g.Tasks, func(o *Task) bool { return g.Network(o) != g.Network(t) })
 
+	image := f.Image
+	if t.ImageVolume && !f.Simulated { // the fake driver has no images
+		image = VolumeImage
+	}
+
 	f.line("config {")
-	f.lineIf(t.Broken != NoImage, "image = %q", f.Image)
+	f.lineIf(t.Broken != NoImage, "image = %q", image)
 	f.lineIf(t.Broken == NoImage, `image = "127.0.0.1:1/workload:1"`)
 	f.lineIf(t.Unlimited, "memory_hard_limit = -1")
 	f.lineIf(t.AsInDocker, "healthcheck_optional = true\nhealthcheck_inherit = [\"retries\"]")

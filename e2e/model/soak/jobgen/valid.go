@@ -37,6 +37,9 @@ func (j *Job) valid(nodes int) bool {
 		if !g.validBlocks() || !g.validNetwork() || !g.validUpdate(j) || !g.validScaling(j) || !g.fits(nodes) {
 			return false
 		}
+		if g.hasImageVolume() && !g.validImageVolume(j, nodes) {
+			return false
+		}
 		if !g.validHeadless(j) || slices.ContainsFunc(g.Services, func(s *Service) bool { return !s.valid(g) }) {
 			return false
 		}
@@ -64,7 +67,7 @@ func (g *Group) validNetwork() bool {
 }
 
 func (g *Group) validUpdate(j *Job) bool {
-	if j.NewerImages == "auto" && (j.Batch() || len(g.Volumes) > 0) {
+	if j.NewerImages == "auto" && (j.Batch() || g.KeepsData()) {
 		return false
 	}
 
@@ -77,6 +80,15 @@ func (g *Group) validUpdate(j *Job) bool {
 		return !g.AutoRevert
 	}
 	return true
+}
+
+// validImageVolume reports whether the VOLUME of an image gets a volume, on the node that has the group's other ones.
+func (g *Group) validImageVolume(j *Job, nodes int) bool {
+	resetsVolume := func(t *Task) bool { return t.ImageVolume && (t.Driver != "docker" || (t.Literal && t.NoTaskDirs)) }
+	runsOnce := j.Type == "service" && g.Count == 1 && g.Replicas == 1 && g.Scaling == NoScaling
+	hasCanaries := g.Update == Canary || g.Update == BlueGreen
+	mayBeSplit := nodes > 1 && len(g.Volumes) > 0
+	return runsOnce && !hasCanaries && !mayBeSplit && !slices.ContainsFunc(g.Tasks, resetsVolume)
 }
 
 func (g *Group) validScaling(j *Job) bool {
