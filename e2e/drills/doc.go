@@ -20,7 +20,6 @@
 // site behind NAT, and a paired region that stays on the release. A last update converts the Compose project's
 // directory. Its time is that of the whole sequence.
 // "release-upgrade-single" has one server, so the paired region reaches none while it restarts.
-// "registry-upgrade" upgrades a cluster with private images. Its time is that of a later failover without the registry.
 //
 // The "limits" drill sends the largest inputs of every write route of users to a server with 512 MiB of memory. Its
 // time is the server's CPU time for the slowest one, and "lost" counts the failed writes of another client. Its limit
@@ -37,7 +36,7 @@
 // The limit on the slowest recovery grows with the reference workload, up to twofold; "bound_seconds" is the limit
 // that applied. Limits on medians check Drover's timers and are fixed, as is the limit of the "regions" drill.
 //
-// The clusters are secure, except in the "upgrade" drill, whose release supports only open clusters.
+// The clusters are secure, except in the "upgrade" drill, which secures its cluster after the upgrade.
 //
 // Drills run in several concurrent lanes, because most of their time is spent waiting for the cluster to detect a
 // failure. Drills that measure the time to a write or to rescheduling share one lane, so that they do not disturb each

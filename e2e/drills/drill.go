@@ -59,7 +59,7 @@ func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
 		volumeUpgradeDrills(), clusterUpgradeDrills(), limitDrills(), overloadDrills(), siteDrills(),
-		floatingIPDrills(), regionDrills(), registryDrills(), registryUpgradeDrills(), releaseUpgradeDrills())
+		floatingIPDrills(), regionDrills(), registryDrills(), releaseUpgradeDrills())
 }
 
 // runs returns how many times the fault is injected.

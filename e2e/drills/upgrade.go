@@ -17,15 +17,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// upgradeDrills returns the drills that upgrade the agents of a released version, one agent per run.
+// upgradeDrills returns the drills that upgrade the agents of the latest release, one agent per run.
 func upgradeDrills() []drill {
 	base := drill{
 		driver: testbed.DriverContainerd, servers: 3, clients: 2, lane: 2, runTime: 2 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans, countLogLines},
 	}
+	base.released = released.Level7
+
 	open, serving := base, base
 	open.name = "upgrade"
-	open.released = released.Level2
 	open.openCluster = true
 	open.prepare = func(ctx context.Context, r *rig) error {
 		if err := prepareWrites(ctx, r); err != nil {
@@ -40,26 +41,14 @@ func upgradeDrills() []drill {
 		}
 		return checkUpgraded(ctx, r)
 	}
+
 	serving.name = "upgrade-secure"
-	serving.released = released.Level3
 	serving.runTime = 10 * time.Second
-	serving.prepare = inOrder(prepareServing, prepareTenants, atLevel(3))
+	serving.prepare = inOrder(prepareServing, atLevel(7), createDirectory)
 	serving.run = upgradeServing
-	serving.finish = inOrder(atLevel(state.MaxLevel), checkUpgradedTenants, checkKeepsHostNetwork, checkUpgradedServing)
+	serving.finish = inOrder(atLevel(state.MaxLevel), convertDirectory, checkUpgradedServing)
 
-	latest := serving
-	latest.name = "upgrade-latest"
-	latest.released = released.Level4
-	latest.prepare = inOrder(prepareServing, prepareSharedAddresses, atLevel(4))
-	latest.finish = inOrder(atLevel(state.MaxLevel), checkOwnAddresses, checkUpgradedServing)
-
-	directories := serving
-	directories.name = "upgrade-directories"
-	directories.released = released.Level7
-	directories.prepare = inOrder(prepareServing, atLevel(7), createDirectory)
-	directories.finish = inOrder(atLevel(state.MaxLevel), convertDirectory, checkUpgradedServing)
-
-	return []drill{open, serving, latest, directories}
+	return []drill{open, serving}
 }
 
 // createDirectory creates a volume without a size, which is a directory below level 8.

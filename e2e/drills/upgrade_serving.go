@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/state"
 )
 
 // checkedService makes the watched job a service with a health check.
@@ -137,33 +136,4 @@ func checkUpgradedServing(ctx context.Context, r *rig) error {
 		}
 		return r.waitServing(ctx, r.allocCount)
 	})
-}
-
-// checkKeepsHostNetwork checks that the upgraded cluster has the release's default network mode, and that changing the
-// default neither changes the stored job nor restarts its containers.
-func checkKeepsHostNetwork(ctx context.Context, r *rig) error {
-	c := r.bed.Nodes[0].API
-	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
-	if err != nil {
-		return err
-	}
-	if got, _, err := c.NetworkConfig(ctx, api.QueryOptions{}); err != nil || got.DefaultMode != state.NetworkHost {
-		return errors.Join(err, fmt.Errorf("the network configuration is %+v, want default mode host", got))
-	}
-	bridge := api.NetworkConfig{DefaultMode: state.NetworkBridge}
-	if _, err := c.SetNetworkConfig(ctx, bridge, api.WriteOptions{}); err != nil {
-		return err
-	}
-	job, _, err := c.Job(ctx, jobID, api.QueryOptions{})
-	if err != nil {
-		return err
-	}
-	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.Job}, api.WriteOptions{})
-	if err != nil {
-		return err
-	}
-	if resp.Changed || job.TaskGroups[0].HasAddress() {
-		return fmt.Errorf("the stored job has changed: its network modes were %v", job.TaskGroups[0].NetworkModes())
-	}
-	return errors.Join(pause.For(ctx, afterUpgrade), r.checkTasksAndLogs(ctx, before))
 }

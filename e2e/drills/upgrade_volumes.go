@@ -27,7 +27,7 @@ func volumeUpgradeDrills() []drill {
 		u := &volumeUpgradeDrill{order: order}
 		return drill{
 			name: name, driver: testbed.DriverExec, servers: 1, clients: 2, lane: 2, runTime: 40 * time.Second,
-			released: released.Level4, config: postgres.AgentConfig(3072),
+			released: released.Level7, config: postgres.AgentConfig(3072),
 			prepare: u.prepare, run: u.run, finish: inOrder(atLevel(state.MaxLevel), u.finish),
 		}
 	}

@@ -1,6 +1,6 @@
 # Functions for the steps of all sections. Steps run under `set -e`, which ignores commands that are negated or followed by &&.
 
-released=2406dcca
+released=6b5ec361a
 
 fail() {
   echo "$*" >&2
