@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
 )
 
@@ -309,7 +310,7 @@ func (f *fleet) classOf(n *state.Node) int {
 
 // ready reports whether the node accepts new allocations.
 func (n *fleetNode) ready() bool {
-	return n.node.TakesWork()
+	return n.node.TakesWork() && n.node.Level >= feature.MinLevel
 }
 
 // gainedCapacity reports whether the node may be able to accept or keep an allocation that old could not.
