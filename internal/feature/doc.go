@@ -3,6 +3,9 @@
 // A constant is the first level that has a feature, and never changes once released. The comment on each group lists
 // the additions that have no constant, with their files in package state.
 //
+// A leader raises the level to MinLevel before it serves, and older agents cannot join. Other code may therefore assume
+// that level. The constants up to it are for package state, which replays old logs, and for rows that store a level.
+//
 // # Adding a level
 //
 // A released level never gains a command, field or meaning, because its servers would reject the entry or apply it
@@ -14,11 +17,10 @@
 //  3. Return the level from the info method of each command that uses the feature. Apply, and controllers that issue
 //     such commands, compare the constant with Snapshot.Level. Code that needs a node's support compares it with
 //     Node.Level, because workers may be older than the cluster's level.
-//  4. Remove new fields that nodes report in Node.AtLevel or NodeReport.AtLevel, so that upgraded nodes keep working
-//     until the level rises.
+//  4. If nodes report new fields, remove those in Register and Report of agent/server until the level has risen, and
+//     have nodes send them again then.
 //  5. If stored rows must change when the level rises, extend migrate in state/store_meta.go.
-//  6. List the level in sched/filter_agent_test.go. Name it in docs/operate/upgrading.md, and describe what changes for
-//     operators in CHANGELOG.md.
+//  6. Name the level in docs/operate/upgrading.md, and describe what changes for operators in CHANGELOG.md.
 //
 // After a release, update the level above and TestReleasedLevelsGainNoJobFields in package state, and follow the
 // checklist in dist/README.md, which records the release's logs.

@@ -16,7 +16,6 @@ const MinRelease = "0.7.0"
 //   - the check of a leader's command against the term of its own entry
 const (
 	Epoch           = 2 // state.Snapshot.Epoch
-	Images          = 2 // the cluster stores imported images
 	SchedulerConfig = 2 // the cluster stores the scheduler configuration
 )
 
@@ -26,7 +25,6 @@ const (
 	Certificates    = 3 // the leader orders ACME certificates for routes
 	KeepFor         = 3 // state.Job.KeepFor, and garbage collection that ignores it
 	NoShutdownDelay = 3 // a stop can skip the shutdown delay
-	PodSubnets      = 3 // nodes are assigned pod subnets
 	Preemption      = 3 // the scheduler configuration has settings for preemption
 	Stacks          = 3 // jobs are applied and reverted together
 	Trust           = 3 // secure clusters
@@ -48,11 +46,9 @@ const (
 const (
 	CSI              = 4 // CSI plugins and volumes
 	NodeExec         = 4 // alloc-exec no longer includes alloc-node-exec
-	NodeRemoval      = 4 // a removed node leaves a tombstone, and its agent stops its tasks
 	OrderLimits      = 4 // certificate orders record the rate limits of the ACME server
 	PoolVolumes      = 4 // volumes in storage pools
 	RemoteVolumes    = 4 // volumes on file servers and other storage systems
-	RestartBudget    = 4 // the leader grants restarts within the disruption budget
 	TokenRenewal     = 4 // login tokens expire and can be renewed
 	VolumeClaims     = 4 // allocations on a down node keep their volumes
 	VolumeOwners     = 4 // volumes belong to namespaces
@@ -63,32 +59,23 @@ const (
 
 // Level 5 adds the fields and behavior marked "from level 5 on".
 const (
-	Alerts           = 5 // the cluster stores alerts and their settings
-	Backups          = 5 // off-site backups, and restores from them
-	Causes           = 5 // rows store a code next to the messages that decisions depend on
-	CIPolicy         = 5 // the built-in policy ci
-	Conditions       = 5 // nodes register their conditions
-	CSICreatedOn     = 5 // state.CSIVolume.CreatedOn
-	CSIRecovery      = 5 // a forced detach is recorded and timed, and volumes have SourceTopologies and a group
-	DialBack         = 5 // agents implement DialBack
-	DuplicateNodes   = 5 // agents understand api.RegisterResponse.Duplicate
-	Isolation        = 5 // network isolation of namespaces
-	LockOnly         = 5 // a variable's lock can change without a new version
-	LogSettings      = 5 // the cluster stores whether task logs are retained and where they are forwarded
-	LogTimes         = 5 // agents record the time of each line of output
-	LogsWithFiles    = 5 // read-fs includes read-logs in the policies that are written
-	Pods             = 5 // probes, headless services and the other settings that state.TaskGroup.PodFeature lists
-	PolicySemantics  = 5 // policies have Semantics and apply to templates, and imported roles keep their IDs
-	PoolCopies       = 5 // the errors and the age of copies restrict their use, and a singleton is the only writer
-	PoolDamage       = 5 // reports of damage and of units are stored
-	PoolInstant      = 5 // agents snapshot and replicate the volumes of an allocation at one instant
-	Regions          = 5 // the region's name is stored, clusters pair, and services fail over between them
-	SeparateBackends = 5 // agents correct shared IP addresses and send a route only to the block that declares it
-	Sites            = 5 // nodes have a site and a public address
-	Upgrades         = 5 // the cluster upgrades its agents
-	VariableGrants   = 5 // a node's templates can read other namespaces
-	VolumeDirChecks  = 5 // the leader has nodes check the directories of volumes
-	VolumeRecovery   = 5 // jobs wait for a volume's data instead of starting without it
+	Alerts          = 5 // the cluster stores alerts and their settings
+	Backups         = 5 // off-site backups, and restores from them
+	Causes          = 5 // rows store a code next to the messages that decisions depend on
+	CIPolicy        = 5 // the built-in policy ci
+	Conditions      = 5 // nodes register their conditions
+	CSIRecovery     = 5 // a forced detach is recorded and timed, and volumes have SourceTopologies and a group
+	Isolation       = 5 // network isolation of namespaces
+	LockOnly        = 5 // a variable's lock can change without a new version
+	LogSettings     = 5 // the cluster stores whether task logs are retained and where they are forwarded
+	LogsWithFiles   = 5 // read-fs includes read-logs in the policies that are written
+	Pods            = 5 // probes, headless services and the other settings that state.TaskGroup.PodFeature lists
+	PolicySemantics = 5 // policies have Semantics and apply to templates, and imported roles keep their IDs
+	PoolCopies      = 5 // the errors and the age of copies restrict their use, and a singleton is the only writer
+	Regions         = 5 // the region's name is stored, clusters pair, and services fail over between them
+	Sites           = 5 // nodes have a site and a public address
+	Upgrades        = 5 // the cluster upgrades its agents
+	VolumeRecovery  = 5 // jobs wait for a volume's data instead of starting without it
 )
 
 // Level 6 adds the fields and behavior marked "from level 6 on".
@@ -98,19 +85,14 @@ const (
 	BackupWriters  = 6 // each backup records the cluster that wrote it
 	DateChanges    = 6 // schedules and waits are adjusted when the accepted date jumps
 	Docker         = 6 // the settings that state.TaskGroup.DockerFeature lists
-	DoubtfulPorts  = 6 // state.ReadyPort.Doubtful
 	PassiveCluster = 6 // a restored cluster is passive until it is declared the replacement
 	RunOutcomes    = 6 // a run records why it was stopped, and an old failure does not prevent a retry
 	ExecJobs       = 6 // users run commands in idle copies of tasks
 	FailFast       = 6 // the leader fails a deployment whose tasks crash
 	ImageDefaults  = 6 // the containers of new jobs get volumes and host names as images expect from Docker
 	ImageSharing   = 6 // nodes fetch pulled images from each other, and keep spare copies
-	Origins        = 6 // jobs record the Kubernetes objects that they were converted from
 	PodBlock       = 6 // groups with a pod block behave like Kubernetes pods
 	PodVariables   = 6 // a changed variable reaches pods through a new version of their job
-	Intervals      = 6 // periodic jobs accept @every
-	KeptDatacenter = 6 // an agent keeps its default datacenter when its site changes
-	LargeFiles     = 6 // a task has more than 100 templates, or compressed ones
 	MovingPorts    = 6 // the ports of allocations follow their node to a new address
 	PrepareFirst   = 6 // an allocation is stopped for an update only once its replacement is prepared
 	RegistryLogins = 6 // namespaces store registry logins, and the leader pins tags
@@ -128,7 +110,6 @@ const (
 	PullProgress    = 7 // a preparation reports the progress of its downloads
 	ImageVolumes    = 7 // state.TaskState.ImageVolumes
 	ImagePlatforms  = 7 // jobs record the platforms of their images, and runs a failed check for a newer build
-	EnvFileVersions = 7 // a token that may deploy a job can store its env files, and servers compare variables
 	IngressOptions  = 7 // state.Ingress.RedirectFrom and state.Ingress.Middlewares
 	StoppedRoutes   = 7 // the routes of a job that a user stops keep their precedence
 	KeepLost        = 7 // an allocation on a down node can be kept alongside its replacement
