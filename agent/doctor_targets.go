@@ -58,7 +58,7 @@ func (d doctor) probeTargets() []probeTarget {
 }
 
 // wasRemoved reports whether this server knows that a node was removed. Gossip lists a removed node until it is
-// detected as dead, and below feature level 4 for a day.
+// detected as dead.
 func (d doctor) wasRemoved(id string) bool {
 	return d.server != nil && d.server.Store().Snapshot().WasRemoved(id)
 }

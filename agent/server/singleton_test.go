@@ -43,7 +43,7 @@ func TestNoNewLeaseAfterARestore(t *testing.T) {
 			}
 		}
 
-		l.load(st.Restored, func(c *st.Cluster) { c.Level = 4 })
+		l.load(st.Restored, func(c *st.Cluster) { c.RestoredAt -= int64(time.Hour) }) // no extension lasts as long
 		check("earlier leases are valid", true)
 		time.Sleep(state.LeaseFenceAfter)
 		check("they have expired", false)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/state"
 )
 
 // wantedView compares the desired number of servers with the number of voters.
@@ -48,9 +47,6 @@ voters. Changing the number does not add or remove servers.`,
 				return err
 			}
 			v := wantedView{WantedServers: conf.WantedServers}
-			if v.WantedServers == 0 { // servers at feature level 3 do not have this setting
-				v.WantedServers = state.DefaultWantedServers
-			}
 			for _, p := range conf.Servers {
 				if p.Voter {
 					v.Voters++
