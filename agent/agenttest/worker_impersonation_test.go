@@ -215,8 +215,7 @@ func TestWorkerPosesAsServer(t *testing.T) {
 	})
 }
 
-// TestTransferWithoutAuthorization checks that a node refuses to send its data while no server responds. It still sends
-// the data while the servers are at feature level 3, which lacks the route that authorizes transfers.
+// TestTransferWithoutAuthorization checks that a node refuses to send its data while no server responds.
 func TestTransferWithoutAuthorization(t *testing.T) {
 	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		own := c.createNodeData(c.victim)
@@ -226,22 +225,10 @@ func TestTransferWithoutAuthorization(t *testing.T) {
 		if _, err := thief.ReadVolume(t.Context(), own.volume.Dir); !errors.Is(err, api.ErrUnavailable) {
 			t.Errorf("without servers: %v", err)
 		}
-		c.impersonate(c.leader, func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			w.Header().Set(api.HeaderError, api.CodeNoRoute)
-			w.WriteHeader(http.StatusNotFound)
-			_, _ = fmt.Fprintf(w, `{"Code": %q, "Message": "path not found"}`, api.CodeNoRoute)
-		})
-		archive, err := thief.ReadVolume(t.Context(), own.volume.Dir)
-		if err != nil {
-			t.Fatalf("with servers at feature level 3: %v", err)
-		}
-		_ = archive.Close()
 	})
 }
 
-// TestServerRefusesRelayedRequest checks that a server rejects a forwarded node protocol request. Workers at feature
-// level 3 forward other workers' requests with their own key.
+// TestServerRefusesRelayedRequest checks that a server rejects a forwarded node protocol request.
 func TestServerRefusesRelayedRequest(t *testing.T) {
 	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		for via, want := range map[string]string{"": "", c.thief.ID(): api.CodeForbidden} {
