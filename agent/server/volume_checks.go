@@ -34,7 +34,7 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 		g.SetLimit(maxVolumeOps)
 		for v := range snap.Volumes() {
 			n := snap.Node(v.NodeID)
-			if isReady(n) && v.Pool == nil && v.Dir != "" {
+			if checksDirs(n) && v.Pool == nil && v.Dir != "" {
 				g.Go(func() error { return t.checkVolumeDir(ctx, snap, v, n) })
 			}
 		}
@@ -48,8 +48,9 @@ func (t *term) checkVolumeDirs(ctx context.Context) error {
 	}
 }
 
-func isReady(n *state.Node) bool {
-	return n != nil && n.Status == state.NodeStatusReady
+// checksDirs reports whether a node can be asked. An agent that is too old would create a missing directory.
+func checksDirs(n *state.Node) bool {
+	return n != nil && n.Status == state.NodeStatusReady && n.Level >= feature.MinLevel
 }
 
 func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *state.Volume, n *state.Node) error {
@@ -94,7 +95,7 @@ func (t *term) findOtherCopies(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(maxVolumeOps)
 	for n := range snap.PresentNodes() {
-		if isReady(n) && !snap.AwaitsNode(n.ID) {
+		if checksDirs(n) && !snap.AwaitsNode(n.ID) {
 			g.Go(func() error { return t.findOtherCopiesOn(ctx, n, directories, unlisted) })
 		}
 	}

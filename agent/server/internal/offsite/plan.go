@@ -131,8 +131,15 @@ func (u unit) check(snap *state.Snapshot) error {
 		return fmt.Errorf("node %s no longer exists", u[0].entry.NodeID)
 	case n.Status != state.NodeStatusReady:
 		return fmt.Errorf("node %s is %s", n.Name, n.Status)
+	case n.Level < feature.MinLevel: // it may skip files that have changed
+		return errOldAgent(n)
 	}
 	return nil
+}
+
+// errOldAgent describes a node whose agent has kept running since before the servers opened their data.
+func errOldAgent(n *state.Node) error {
+	return fmt.Errorf("the agent of node %s is too old for the cluster; upgrade it", n.Name)
 }
 
 // history has the newest entry with a snapshot of each volume, by its first repository.

@@ -35,6 +35,9 @@ func restoreReleased(t *testing.T) (*testCluster, *backupmanifest.Fetched) {
 
 	c.restoreFrom(released)
 	c.apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel})
+	upgraded := *c.snap().Node(c.nodeID)
+	upgraded.Level = state.MaxLevel
+	c.apply(state.RegisterNode{Node: &upgraded})
 	return c, released
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -151,6 +152,10 @@ func errMayHaveMoved(snap *state.Snapshot, nodes []string) error {
 
 // findDirectory returns a volume's directory on a node. Its path is "" if the node has none.
 func (s *Service) findDirectory(ctx context.Context, n *state.Node, order api.VolumeOrder) (*api.VolumeWork, error) {
+	if n.Level < feature.MinLevel { // it may ignore Check, and create an empty directory
+		return nil, fmt.Errorf("look for newer data: %w", errOldAgent(n))
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 

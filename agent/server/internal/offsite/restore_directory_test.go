@@ -101,3 +101,11 @@ func TestNewVolumeDoesNotHideAnUnlistedDirectory(t *testing.T) {
 	empty := &state.Volume{Name: "db", Copy: &state.VolumeCopy{NodeID: "n4", Dir: "new"}}
 	c.fails(c.commit(t.Context(), state.CreateVolume{Volume: empty}), "has earlier data")
 }
+
+func TestOldAgentIsNotAskedForADirectory(t *testing.T) {
+	c := newTestCluster(t, "prod")
+	c.cfg.Peer = nil // a request would panic
+
+	_, err := c.findDirectory(t.Context(), &state.Node{Name: "n2", Level: 4}, api.VolumeOrder{Name: "db"})
+	c.fails(err, "the agent of node n2 is too old")
+}

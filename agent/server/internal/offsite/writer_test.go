@@ -168,6 +168,7 @@ func TestVolumeWithoutItsDataIsNotSaved(t *testing.T) {
 			"being created":    func(c *st.Cluster) { c.Volume.Pool.Created = false },
 			"missing":          func(c *st.Cluster) { c.Volume.Pool, c.Volume.Missing = nil, true },
 			"node down":        st.Down("a"),
+			"old agent":        func(c *st.Cluster) { c.Node("a").Level = 5 },
 			"second of a unit": st.SecondVolume(func(p *state.PoolVolume) { p.Created = false }),
 		},
 	})
