@@ -369,3 +369,9 @@ func (ld *load) check() {
 	}
 	t.Logf("%d acknowledged, %d of unknown outcome, %d refused", len(ld.acked), len(ld.unknown), ld.refused)
 }
+
+// Barrier waits until everything that was committed before the call is applied on this server, which must be the
+// leader.
+func (c *Consensus) Barrier(ctx context.Context) error {
+	return c.leaderOp(ctx, "wait for barrier", func() raft.Future { return c.raft().Barrier(c.cfg.ProposeTimeout) })
+}

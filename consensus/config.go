@@ -62,7 +62,7 @@ type Config struct {
 	LeaderLease    time.Duration
 	CommitTimeout  time.Duration // how often followers are sent the commit index when the log is idle
 	RPCTimeout     time.Duration // timeout of one RPC; scaled up with the size of a snapshot
-	ProposeTimeout time.Duration // timeout of Propose, Barrier, VerifyLeader and membership changes
+	ProposeTimeout time.Duration // timeout of Propose, VerifyLeader and membership changes
 	LockTimeout    time.Duration // how long Open waits for another process to unlock the log
 
 	SnapshotInterval time.Duration // how often to check whether a snapshot is due

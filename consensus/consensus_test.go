@@ -251,9 +251,6 @@ func TestCallsAfterClose(t *testing.T) {
 		if err := s.WhileLeader(t.Context(), nil); !errors.Is(err, ErrClosed) {
 			t.Errorf("WhileLeader after close: %v", err)
 		}
-		if _, _, err := s.SaveSnapshot(t.Context()); !errors.Is(err, ErrClosed) {
-			t.Errorf("snapshot after close: %v", err)
-		}
 		if err := s.Bootstrap(nil); !errors.Is(err, ErrClosed) {
 			t.Errorf("bootstrap after close: %v", err)
 		}
@@ -321,11 +318,7 @@ func TestCompactLog(t *testing.T) {
 			cl.propose(s, string(bytes.Repeat([]byte("x"), 100_000)))
 		}
 		cl.propose(s, "last")
-		rc, _, err := s.SaveSnapshot(t.Context()) // truncates the log
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = rc.Close()
+		must(t, s.snapshot().Error()) // truncates the log
 		before := size(t, s)
 		cl.stop(s)
 		s = cl.open("n1", "10.0.0.1")

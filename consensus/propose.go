@@ -39,12 +39,6 @@ func (c *Consensus) Propose(ctx context.Context, data []byte) (Result, error) {
 	return <-got, nil
 }
 
-// Barrier waits until everything that was committed before the call is applied on this server, which must be the
-// leader.
-func (c *Consensus) Barrier(ctx context.Context) error {
-	return c.leaderOp(ctx, "wait for barrier", func() raft.Future { return c.raft().Barrier(c.cfg.ProposeTimeout) })
-}
-
 // VerifyLeader confirms with a quorum that this server is still the leader, so that a subsequent read is not stale.
 func (c *Consensus) VerifyLeader(ctx context.Context) error {
 	return c.leaderOp(ctx, "verify leadership", func() raft.Future { return c.raft().VerifyLeader() })

@@ -41,59 +41,8 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return meta, &indexedSource{rc, meta.Index}, nil
 }
 
-// SnapshotInfo describes a snapshot.
-type SnapshotInfo struct {
-	ID    string
-	Index uint64 // index of the last entry in the snapshot
-	Term  uint64
-	Size  int64 // bytes
-}
-
-// openedSnapshot is a snapshot that is open for reading.
-type openedSnapshot struct {
-	meta   *raft.SnapshotMeta
-	source io.ReadCloser
-}
-
-// SaveSnapshot writes a snapshot of this server's state to disk and opens it for a backup. The caller must close the
-// reader. A follower's snapshot may be stale; for a current one, call it on the leader after VerifyLeader.
-func (c *Consensus) SaveSnapshot(ctx context.Context) (io.ReadCloser, SnapshotInfo, error) {
-	got := make(chan openedSnapshot, 1)
-	err := c.await(ctx, func() error {
-		meta, source, err := c.takeSnapshot()
-		if err != nil {
-			return err
-		}
-		if ctx.Err() != nil { // the caller has stopped waiting
-			return errors.Join(ctx.Err(), source.Close())
-		}
-		got <- openedSnapshot{meta, source}
-		return nil
-	})
-	if err != nil {
-		return nil, SnapshotInfo{}, fmt.Errorf("save snapshot: %w", err)
-	}
-	o := <-got
-	return o.source, SnapshotInfo{ID: o.meta.ID, Index: o.meta.Index, Term: o.meta.Term, Size: o.meta.Size}, nil
-}
-
-func (c *Consensus) takeSnapshot() (*raft.SnapshotMeta, io.ReadCloser, error) {
-	list, err := c.snaps.List()
-	if err != nil {
-		return nil, nil, err
-	}
-	if len(list) > 0 && list[0].Index >= c.AppliedIndex() {
-		return c.snaps.Open(list[0].ID) // the latest snapshot is current
-	}
-	f := c.snapshot()
-	if err := f.Error(); err != nil {
-		return nil, nil, err
-	}
-	return f.Open()
-}
-
 // RestoreSnapshot replaces the state of the whole cluster. It must be called on the leader. save writes a snapshot as
-// produced by SaveSnapshot, which covers the entries up to index, and Config.CheckSnapshot validates it first.
+// the state machine does, which covers the entries up to index, and Config.CheckSnapshot validates it first.
 //
 // Proposals in flight fail with ErrUnknownOutcome. RestoreSnapshot returns when a quorum has the new state. The log
 // continues after index or after its own last index, whichever is greater.

@@ -44,23 +44,6 @@ func TestOnlyIncompleteSnapshotsAreRemoved(t *testing.T) {
 	}
 }
 
-func TestSavedSnapshotHasTheLatestEntry(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
-		cl := bootstrapped(t, 1, nil)
-		leader := cl.leader()
-
-		for _, text := range []string{"first", "second"} {
-			index := cl.propose(leader, text)
-			source, info, err := leader.SaveSnapshot(t.Context())
-			must(t, err)
-			must(t, source.Close())
-			if info.Index < index {
-				t.Errorf("the %s snapshot ends at %d, before entry %d", text, info.Index, index)
-			}
-		}
-	})
-}
-
 func TestFailedRestoreKeepsTheAppliedIndex(t *testing.T) {
 	m := &fsmAdapter{fsm: new(journal)}
 	err := m.Restore(&indexedSource{io.NopCloser(iotest.ErrReader(syscall.EIO)), 9})

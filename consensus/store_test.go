@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -226,7 +225,7 @@ func TestSnapshotRestart(t *testing.T) {
 	})
 }
 
-func TestOperatorSavesAndRestores(t *testing.T) {
+func TestOperatorRestores(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
@@ -234,20 +233,7 @@ func TestOperatorSavesAndRestores(t *testing.T) {
 			t.Fatal(err)
 		}
 		cl.propose(l, "b")
-		var saved string
-		for range 2 { // the second call reuses the snapshot
-			rc, info, err := l.SaveSnapshot(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			b, err := io.ReadAll(rc)
-			if err := errors.Join(err, rc.Close()); err != nil {
-				t.Fatal(err)
-			}
-			if saved = string(b); saved != "a\nb\n" || info.Size != 4 || info.Index == 0 || info.Term == 0 {
-				t.Errorf("saved %q, %+v", saved, info)
-			}
-		}
+		const saved = "a\nb\n"
 		index := cl.propose(l, "c")
 		for op, err := range map[string]error{
 			"damaged":  l.RestoreSnapshot(t.Context(), 0, snapshotOf("damaged\n")),
@@ -271,11 +257,6 @@ func TestOperatorSavesAndRestores(t *testing.T) {
 		left, err := filepath.Glob(filepath.Join(l.dir, "restore-*"))
 		if err != nil || len(left) != 0 {
 			t.Errorf("left behind %v, %v", left, err)
-		}
-		done, cancel := context.WithCancel(t.Context())
-		cancel()
-		if _, _, err := l.SaveSnapshot(done); !errors.Is(err, context.Canceled) {
-			t.Errorf("save with a canceled context: %v", err)
 		}
 	})
 }
