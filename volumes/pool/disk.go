@@ -35,7 +35,10 @@ func OpenDisk(ctx context.Context, dir string) (*Disk, error) {
 	k, d := &kernel{dir: dir}, &Disk{p: New(Config{Dir: dir})}
 	top := dir
 	if exists(k.image()) {
-		var err error
+		err := replayGrowth(ctx, k.image())
+		if err != nil {
+			return nil, err
+		}
 		// A copy of the image has the same UUID as the original.
 		if d.mount, err = mountDetached(ctx, k.image(), "xfs", 0, "nouuid"); err != nil {
 			return nil, err

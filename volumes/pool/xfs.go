@@ -90,6 +90,9 @@ func (k *kernel) openImage(ctx context.Context) error {
 		_, err := os.Stat(k.mountPoint()) // fails after an I/O error
 		return err
 	}
+	if err := replayGrowth(ctx, k.image()); err != nil {
+		return err
+	}
 	return mountImage(ctx, k.image(), k.mountPoint(), "xfs", unix.MS_NOATIME|unix.MS_NOEXEC|unix.MS_NOSUID, "")
 }
 
