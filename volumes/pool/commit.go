@@ -99,13 +99,18 @@ func (p *Pool) renameAllLocked(renames []renaming) error {
 	}
 
 	var journal []renaming
+	var moved []string
 	for _, r := range renames {
 		// Under this name, the file is durable and its creator no longer deletes it.
 		from := filepath.Join(filepath.Dir(r.From), journaledName+filepath.Ext(r.From))
-		if err := p.rename(r.From, from); err != nil {
+		if err := p.renameUnsynced(r.From, from); err != nil {
 			return err
 		}
 		journal = append(journal, renaming{strings.TrimPrefix(from, p.root), strings.TrimPrefix(r.To, p.root)})
+		moved = append(moved, from)
+	}
+	if err := p.syncParents(moved); err != nil {
+		return err
 	}
 
 	data, err := json.Marshal(journal)
@@ -135,11 +140,17 @@ func (p *Pool) finishRenames(root string) error {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 
+	var moved []string
 	for _, r := range journal {
-		err := p.rename(filepath.Join(root, r.From), filepath.Join(root, r.To))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		to := filepath.Join(root, r.To)
+		if err := p.renameUnsynced(filepath.Join(root, r.From), to); err == nil {
+			moved = append(moved, to)
+		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+	}
+	if err := p.syncParents(moved); err != nil {
+		return err
 	}
 
 	err = errors.Join(os.Remove(path), p.syncDir(root))

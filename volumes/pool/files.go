@@ -38,6 +38,13 @@ func (p *Pool) writeFile(path string, data []byte) error {
 
 // rename durably moves a file that has been synced.
 func (p *Pool) rename(from, to string) error {
+	if err := p.renameUnsynced(from, to); err != nil {
+		return err
+	}
+	return p.syncDir(filepath.Dir(to))
+}
+
+func (p *Pool) renameUnsynced(from, to string) error {
 	if filepath.Base(to) == liveFile {
 		p.lineages.Delete(filepath.Base(filepath.Dir(to)))
 	}
@@ -47,7 +54,17 @@ func (p *Pool) rename(from, to string) error {
 		return err
 	}
 	p.step("after rename")
-	return p.syncDir(filepath.Dir(to))
+	return nil
+}
+
+// syncParents makes the names of files durable. Together, they need only one flush of the disk.
+func (p *Pool) syncParents(paths []string) error {
+	for _, path := range paths {
+		if err := p.syncDir(filepath.Dir(path)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // tempImage is an image that is being prepared.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -58,7 +59,14 @@ func retryWhileBusy(ctx context.Context, f func() error) error {
 	}
 }
 
+// configuring is held from finding a free loop device until it is in use. The kernel offers the same one to everybody,
+// so of many volumes that start together, some would lose the race until detachTimeout.
+var configuring sync.Mutex
+
 func configureLoop(image *os.File) (*os.File, error) {
+	configuring.Lock()
+	defer configuring.Unlock()
+
 	control, err := os.OpenFile(loopControl, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err

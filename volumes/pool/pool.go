@@ -83,7 +83,7 @@ type Pool struct {
 	halted        sync.Map                         // a string by volume ID; see HaltedFor
 
 	// mu guards the pool's file system and the names in it. It is never held while an image is cloned.
-	mu       sync.Mutex
+	mu       sync.RWMutex
 	root     string               // directory of the volumes; "" until the pool is open
 	pending  map[string]int64     // capacities of volumes whose image is being created, by ID
 	pulling  map[string]bool      // by volume ID
@@ -256,17 +256,31 @@ func (p *Pool) dirLocked(ctx context.Context, id string, create bool) (string, e
 	case missing && !create:
 		return "", fmt.Errorf("volume %s: %w", id, ErrNotFound)
 	case missing && p.root != "":
-		if err := os.MkdirAll(snapshotDir(dir), 0o700); err != nil {
-			return "", err
-		}
-		return dir, errors.Join(p.syncDir(dir), p.syncDir(p.root))
+		// XFS commits its log in order, so syncing the volume's first file also makes these directories durable.
+		return dir, os.MkdirAll(snapshotDir(dir), 0o700)
 	}
 	return dir, err
 }
 
-func (p *Pool) dir(ctx context.Context, id string, create bool) (string, error) {
+// lockToRead locks p.mu for a caller that changes nothing. The lock is shared, unless openLocked has work to do.
+func (p *Pool) lockToRead() (unlock func()) {
+	p.mu.RLock()
+	if p.root != "" && !p.renaming {
+		return p.mu.RUnlock
+	}
+	p.mu.RUnlock()
+
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	return p.mu.Unlock
+}
+
+func (p *Pool) dir(ctx context.Context, id string, create bool) (string, error) {
+	if create {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+	} else {
+		defer p.lockToRead()()
+	}
 	return p.dirLocked(ctx, id, create)
 }
 

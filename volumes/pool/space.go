@@ -119,7 +119,9 @@ func (p *Pool) admit(ctx context.Context, id string, capacity int64) (dir string
 	}
 	if err == nil && after > b.promised {
 		p.reserved = after
-		err = p.sys.reserve(after)
+		if !p.holdsLocked(after) {
+			err = p.sys.reserve(after)
+		}
 	}
 	if err != nil {
 		delete(p.pending, id)
@@ -130,6 +132,13 @@ func (p *Pool) admit(ctx context.Context, id string, capacity int64) (dir string
 		defer p.mu.Unlock()
 		delete(p.pending, id)
 	}, nil
+}
+
+// holdsLocked reports whether n bytes can be written to the pool as it is, with half of the headroom left. Extending it
+// takes most of the time of a volume's growth, and can then be left to Maintain.
+func (p *Pool) holdsLocked(n int64) bool {
+	size, free, err := p.sys.usage()
+	return err == nil && free-n >= headroom(size)/2
 }
 
 func formatSize(n int64) string { return units.BytesSize(float64(n)) }

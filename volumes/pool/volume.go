@@ -36,8 +36,7 @@ func (v Volume) newest() (Snapshot, bool) {
 
 // Volumes returns the IDs of the volumes in the pool.
 func (p *Pool) Volumes(ctx context.Context) ([]string, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.lockToRead()()
 	return p.idsLocked(ctx)
 }
 
@@ -58,8 +57,7 @@ func (p *Pool) idsLocked(ctx context.Context) (ids []string, err error) {
 
 // Volume describes a volume, or returns ErrNotFound.
 func (p *Pool) Volume(ctx context.Context, id string) (Volume, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.lockToRead()()
 	return p.volumeLocked(ctx, id)
 }
 
@@ -99,14 +97,17 @@ func (p *Pool) Record(ctx context.Context, id string) ([]byte, error) {
 }
 
 // SetRecord durably stores the caller's data with a volume, so that neither outlives the other. The volume need not
-// have an image yet.
+// have an image yet. Calls for one volume must not overlap with each other, or with its Commit or removal.
 func (p *Pool) SetRecord(ctx context.Context, id string, data []byte) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	dir, err := p.dirLocked(ctx, id, true)
+	dir, err := p.dir(ctx, id, false)
+	if errors.Is(err, ErrNotFound) {
+		dir, err = p.dir(ctx, id, true)
+	}
 	if err != nil {
 		return err
 	}
+
+	// The other volumes do not wait for the disk meanwhile, and their records share a flush.
 	return p.writeFile(filepath.Join(dir, recordFile), data)
 }
 
