@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"time"
 )
 
 // ErrCeiling means that a volume has reached Growth.Ceiling.
@@ -20,6 +21,11 @@ const (
 	slowMargin  = 512 << 20
 	fastMargin  = 2 << 30
 	inodeMargin = 1 << 17
+
+	// It also grows if it would be full after this many more checks at its present pace.
+	checksAhead = 8
+	// fastestWriter is the speed in bytes per millisecond at which a writer fills the page cache.
+	fastestWriter = 2 << 20
 
 	// A step takes at most half of the pool's unreserved space, but may always take this much.
 	onlineShare  = 256 << 20
@@ -53,6 +59,33 @@ func (s Space) Low(fast bool) bool {
 	return fewBlocks || fewInodes
 }
 
+// left returns the free space, or the part of a volume that the free inodes stand for if that is less.
+func (s Space) left() int64 {
+	if s.Inodes == 0 {
+		return s.Free
+	}
+	return min(s.Free, s.FreeInodes*bytesPerInode)
+}
+
+// AddedSince returns how much more of a volume is in use than before. Inodes count as in left.
+func (s Space) AddedSince(before Space) int64 {
+	if before.Size > s.Size { // it describes the file system below the mount point, just before the mount
+		return 0
+	}
+
+	bytes := (s.Size - s.Free) - (before.Size - before.Free)
+	inodes := (s.Inodes - s.FreeInodes) - (before.Inodes - before.FreeInodes)
+	return max(0, bytes, inodes*bytesPerInode)
+}
+
+// Outpaced reports whether the volume should grow because of its Growth.Pace.
+func (s Space) Outpaced(pace int64) bool { return s.left() < checksAhead*pace }
+
+// CheckInterval returns how long the next check can wait, so that a writer uses at most a quarter of what is left.
+func (s Space) CheckInterval() time.Duration {
+	return time.Duration(s.left()/4/fastestWriter) * time.Millisecond
+}
+
 // NearlyFull reports whether less than a tenth of the blocks or of the inodes is free.
 func (s Space) NearlyFull() bool { return s.Free < s.Size/10 || s.FreeInodes < s.Inodes/10 }
 
@@ -62,13 +95,17 @@ func (s Space) Full() bool { return s.Free < s.Size/50 || s.FreeInodes < s.Inode
 // Space describes a volume, which must be mounted. It takes no lock, and does not access the disk.
 func (p *Pool) Space(id string) (Space, error) { return p.sys.space(p.mountDir(id)) }
 
+// GrowsOnline reports whether a volume can grow without a restart of its tasks.
+func (p *Pool) GrowsOnline() bool { return p.sys.growsOnline() }
+
 // Growth limits how a volume without a stated capacity grows.
 type Growth struct {
 	Ceiling int64 // of the capacity; 0 for none
 	// Owed returns the space that other volumes have been promised, beyond the capacities in the pool by their IDs. It
 	// may be nil.
 	Owed func(capacities map[string]int64) int64
-	Fast bool // the volume has grown recently
+	Fast bool  // the volume has grown recently
+	Pace int64 // what was added to the volume between the last two checks; see Space.AddedSince
 }
 
 // belowCeiling returns how much a volume of some capacity may grow, whatever its pool holds.
@@ -165,8 +202,14 @@ func (p *Pool) Expand(ctx context.Context, id string, g Growth) (capacity int64,
 	if err := p.sys.growMounted(image, target); err != nil {
 		return before.Size(), err
 	}
-	if space, err := p.sys.space(target); err != nil || !space.Low(g.Fast) {
+	space, err := p.sys.space(target)
+	if err != nil {
 		return before.Size(), err
+	}
+	if space.Outpaced(g.Pace) {
+		g.Fast = true
+	} else if !space.Low(g.Fast) {
+		return before.Size(), nil
 	}
 
 	err = p.takeStep(ctx, id, before.Size(), g)

@@ -34,6 +34,24 @@ func TestSpaceIsLow(t *testing.T) {
 	}
 }
 
+func TestAddedSince(t *testing.T) {
+	before := Space{Size: gib, Free: 900 * mib, Inodes: 1000, FreeInodes: 900}
+	for name, c := range map[string]struct {
+		now  Space
+		want int64
+	}{
+		"blocks":              {Space{gib, 800 * mib, 1000, 899}, 100 * mib},
+		"inodes":              {Space{gib, 900 * mib, 1000, 772}, mib},
+		"deletions":           {Space{gib, gib, 1000, 1000}, 0},
+		"across a step":       {Space{2 * gib, gib + 800*mib, 2000, 1900}, 100 * mib},
+		"across the mounting": {Space{gib / 2, 0, 500, 0}, 0},
+	} {
+		if got := c.now.AddedSince(before); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
 func TestWantedStep(t *testing.T) {
 	for name, c := range map[string]struct {
 		capacity, room int64
@@ -78,6 +96,8 @@ func TestExpandTakesWhatFits(t *testing.T) {
 	}{
 		"enough space":    {4000, 100, Growth{}, 256, nil},
 		"whole step":      {4000, 200, Growth{}, 384, nil},
+		"slow writer":     {4000, 100, Growth{Pace: 19 * mib}, 256, nil},
+		"fast writer":     {4000, 100, Growth{Pace: 20 * mib}, 512, nil},
 		"rest of a pool":  {448, 200, Growth{}, 336, nil},
 		"full pool":       {352, 200, Growth{}, 256, ErrNoSpace},
 		"promised space":  {448, 200, Growth{Owed: owes(48 * mib)}, 288, nil},
@@ -94,6 +114,17 @@ func TestExpandTakesWhatFits(t *testing.T) {
 				t.Errorf("got %d MiB, %v; want %d MiB, %v", got/mib, err, c.wantMB, c.wantErr)
 			}
 		})
+	}
+}
+
+func TestPoolHoldsEveryCapacityWithoutMaintain(t *testing.T) {
+	p := realPool(t, 4*gib)
+	check(t, p.Create(t.Context(), vol, 16*mib, nil))
+	for capacity := int64(256 * mib); capacity <= 2*gib; capacity += 256 * mib {
+		check(t, p.Grow(t.Context(), vol, capacity))
+		if st := p.Status(t.Context()); st.Free < capacity+headroom(st.Size)/2 {
+			t.Fatalf("a volume has %d MiB in a pool with %d MiB free", capacity/mib, st.Free/mib)
+		}
 	}
 }
 

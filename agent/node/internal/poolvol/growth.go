@@ -14,9 +14,13 @@ import (
 )
 
 const (
-	// spaceInterval is how often the free space of mounted volumes is read. A simulation has to list their files.
+	// spaceInterval is how often the free space of mounted volumes is read, down to minSpaceInterval while one has
+	// little left. A simulation has to list their files.
 	spaceInterval          = 100 * time.Millisecond
+	minSpaceInterval       = 25 * time.Millisecond
 	simulatedSpaceInterval = 10 * time.Second
+	// maxPaceInterval is the longest time between two checks whose difference counts as a volume's pace.
+	maxPaceInterval = 2 * time.Second
 	// growthRetry is the delay after an attempt that has left a volume short of space.
 	growthRetry = 2 * time.Second
 	// remountRetry is the time for which no task is restarted after a remount has failed.
@@ -36,6 +40,10 @@ type growth struct {
 	// inUseMB is the ceiling under which the volume is growing, which the leader must not give to another.
 	inUseMB   int64
 	importing bool
+
+	checked   pool.Space // at the last check
+	checkedAt time.Time
+	pace      int64 // see pool.Growth
 
 	capacityMB int64 // after the last attempt
 	grewAt     time.Time
@@ -121,15 +129,19 @@ func (m *Manager) growingVolume(request runtime.VolumeUse) *volume {
 
 // growLoop grows the mounted volumes until ctx is canceled. It sleeps while there are none.
 func (m *Manager) growLoop(ctx context.Context) {
-	interval := spaceInterval
-	if m.cfg.Pool.Simulated {
-		interval = simulatedSpaceInterval
-	}
-
-	for pause.For(ctx, interval) == nil {
-		if m.checkSpace(ctx) > 0 {
+	interval := minSpaceInterval
+	for {
+		if m.cfg.Pool.Simulated {
+			interval = simulatedSpaceInterval
+		}
+		if pause.For(ctx, interval) != nil {
+			return
+		}
+		if interval = m.checkSpace(ctx); interval > 0 {
 			continue
 		}
+
+		interval = minSpaceInterval
 		select {
 		case <-m.mounted:
 		case <-ctx.Done():
@@ -137,9 +149,9 @@ func (m *Manager) growLoop(ctx context.Context) {
 	}
 }
 
-// checkSpace starts an attempt for each mounted volume that needs one. It returns the number of volumes that it has
-// read, with one system call each.
-func (m *Manager) checkSpace(ctx context.Context) int {
+// checkSpace starts an attempt for each mounted volume that needs one. That takes one system call each. It returns
+// when the next check is due, or 0 if no volume is mounted.
+func (m *Manager) checkSpace(ctx context.Context) time.Duration {
 	mounted := map[*volume]bool{}
 	uses := m.uses.list()
 	m.mu.Lock()
@@ -149,7 +161,11 @@ func (m *Manager) checkSpace(ctx context.Context) int {
 		}
 	}
 	m.mu.Unlock()
+	if len(mounted) == 0 {
+		return 0
+	}
 
+	next, online := spaceInterval, m.pool.GrowsOnline()
 	for v := range mounted {
 		space, err := m.pool.Space(v.id)
 		if err != nil { // it is being mounted or repaired, and the worker reports a failure
@@ -157,19 +173,36 @@ func (m *Manager) checkSpace(ctx context.Context) int {
 		}
 
 		m.mu.Lock()
+		if online { // a restart cannot keep up with a fast writer anyway
+			next = min(next, v.growth.observe(space))
+		}
 		if v.growth.needsAttempt(space) && m.diskErr == nil {
 			v.startAttemptLocked(ctx)
 		}
 		m.mu.Unlock()
 	}
-	return len(mounted)
+	return next
+}
+
+// observe updates the pace of a volume, and returns how long its next check can wait.
+func (g *growth) observe(space pool.Space) time.Duration {
+	g.pace = 0
+	if time.Since(g.checkedAt) < maxPaceInterval {
+		g.pace = space.AddedSince(g.checked)
+	}
+	g.checked, g.checkedAt = space, time.Now()
+
+	if g.refusal != nil { // the next attempt waits for growthRetry
+		return spaceInterval
+	}
+	return max(space.CheckInterval(), minSpaceInterval)
 }
 
 func (g *growth) needsAttempt(space pool.Space) bool {
 	if g.needsRemount && space.NearlyFull() && !g.space.NearlyFull() {
 		return true
 	}
-	unsettled := space.Low(g.fast()) || g.refusal != nil || g.restarting
+	unsettled := space.Low(g.fast()) || space.Outpaced(g.pace) || g.refusal != nil || g.restarting
 	return unsettled && !time.Now().Before(g.due)
 }
 
@@ -212,7 +245,8 @@ func (v *volume) limits() (limits pool.Growth, release func()) {
 		return sum
 	}
 
-	return pool.Growth{Ceiling: v.growth.ceilingMB << 20, Owed: owed, Fast: v.growth.fast()}, func() {
+	limits = pool.Growth{Ceiling: v.growth.ceilingMB << 20, Owed: owed, Fast: v.growth.fast(), Pace: v.growth.pace}
+	return limits, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if v.growth.inUseMB > v.growth.ceilingMB {

@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool"
 )
 
 func growing(ceilingMB int64) api.PoolAssignment {
@@ -73,6 +74,28 @@ func TestVolumeGrowsWithoutItsWorkerAndWithoutALeader(t *testing.T) {
 			t.Errorf("after %d restarts: %+v", n.restarts.Load(), st)
 		}
 	})
+}
+
+func TestVolumeGrowsEarlyForAFastWriter(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		n, file := growingNode(t, true, 0)
+		n.fill(file, 0)
+		n.fill(file, 1)
+		time.Sleep(maxPaceInterval)
+		n.fill(file, 4)
+		n.wantSizeMB(16)
+
+		n.fill(file, 6)
+		n.wantSizeMB(32)
+	})
+}
+
+func TestVolumeWithLittleSpaceIsCheckedMoreOften(t *testing.T) {
+	for freeMB, want := range map[int64]time.Duration{100: minSpaceInterval, 400: 50 * time.Millisecond} {
+		if got := new(growth).observe(pool.Space{Size: 1 << 30, Free: freeMB << 20}); got != want {
+			t.Errorf("with %d MiB free: got %s, want %s", freeMB, got, want)
+		}
+	}
 }
 
 func TestStatedCapacityEndsGrowth(t *testing.T) {
