@@ -3,6 +3,7 @@ package pool
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -52,12 +53,16 @@ func TestReplayRepeatsWhileTheFileSystemGrows(t *testing.T) {
 	}
 }
 
+// Only a kernel before 6.12 needs replayGrowth for this.
 func TestPoolOpensWithGrowthInItsLog(t *testing.T) {
 	p := realPool(t, 4*gib)
 	write(t, p.create(vol, 16*mib), "file", "kept")
 	check(t, p.Unmount(t.Context(), vol))
 	k := p.sys.(*kernel)
 	check(t, k.reserve(2*gib))
+	for i := range 8 { // XFS spreads directories over its allocation groups, including the new ones
+		check(t, p.SetRecord(t.Context(), fmt.Sprint("later", i), []byte("record")))
+	}
 
 	// The file system stops as in a power failure, after its log has reached the disk.
 	const goingDown, flushLog = 0x8004587d, 1 // XFS_IOC_GOINGDOWN
@@ -65,15 +70,18 @@ func TestPoolOpensWithGrowthInItsLog(t *testing.T) {
 	check(t, err)
 	check(t, errors.Join(unix.IoctlSetPointerInt(int(root.Fd()), goingDown, flushLog), root.Close()))
 	check(t, p.Shutdown(t.Context()))
-	info, err := os.Stat(k.image())
-	check(t, err)
 
-	check(t, replayGrowth(t.Context(), k.image()))
-	if size, err := xfsSize(k.image()); size != info.Size() || size < 3*gib {
-		t.Errorf("the file system has %d MiB (%v) of %d", size/mib, err, info.Size()/mib)
-	}
 	p.restart()
+	if st := p.Status(t.Context()); st.Problem != "" || st.Size < 3*gib {
+		t.Fatalf("got %+v", st)
+	}
 	if got := p.read("", "file"); got != "kept" {
 		t.Errorf("the file has %q", got)
 	}
+	if got, err := p.Record(t.Context(), "later7"); string(got) != "record" {
+		t.Errorf("the last record is %q (%v)", got, err)
+	}
+
+	check(t, p.Shutdown(t.Context()))
+	check(t, runTool(t.Context(), "xfs_repair", "-n", "-f", k.image()))
 }
