@@ -7,6 +7,7 @@
 //	probe udp ADDR HEX      sends one packet
 //	probe save DURATION     runs until it gets a signal, and then takes that long to exit; with $SERVE it serves HTTP
 //	probe fill FILE MIB     writes and syncs a file of that size
+//	probe touch DIR N       creates N empty files
 //	probe ledger FILE       appends numbers to a file forever, and prints each once it is synced
 //	probe eat               uses 256 MiB of memory
 //	probe leak              uses memory until it is killed

@@ -38,6 +38,8 @@ func run(args []string) error {
 		return ledger(args[1])
 	case args[0] == "fill" && len(args) == 3:
 		return fill(args[1], args[2])
+	case args[0] == "touch" && len(args) == 3:
+		return touch(args[1], args[2])
 	}
 	return runTransfer(args)
 }

@@ -60,6 +60,7 @@ start_machines() {
 
 # power_on NAME starts qemu. If $own_clock is set, an emulated machine's clock counts a nanosecond per instruction, so
 # that it meets its deadlines however slow the host is. The clocks of several such machines would drift apart.
+# The kernel's defenses against speculative execution are off, because they make emulated system calls slow.
 power_on() {
   local cpu=(-accel tcg -cpu qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq,+rdrand ${own_clock:+-icount 0})
   if [ -w /dev/kvm ] && grep -qwE 'vmx|svm' /proc/cpuinfo; then cpu=(-accel kvm -cpu host); fi
@@ -67,7 +68,7 @@ power_on() {
     -daemonize -pidfile "$work/$1.pid" -device virtio-rng-pci \
     -chardev "file,id=console,path=$work/$1.console,append=on" -serial chardev:console \
     -kernel "$base/kernel" -initrd "$base/initrd" \
-    -append "root=/dev/vda rw console=ttyS0 loglevel=4 systemd.hostname=$1" \
+    -append "root=/dev/vda rw console=ttyS0 loglevel=4 mitigations=off systemd.hostname=$1" \
     -drive "file=$work/$1.qcow2,if=virtio,cache=unsafe" \
     -netdev "tap,id=net,ifname=$1,script=no,downscript=no" \
     -device "virtio-net-pci,netdev=net,romfile=,mac=02:79:00:00:00:0${1#m}"

@@ -3,11 +3,11 @@
 
 section_growth() {
   step "two Debian $suite machines form a cluster" growth_install
+  step "a power cut during growth loses nothing, also on the replica" growth_power_cut
   step "dd writes ${GROWTH_MB:=8192} MiB without an error" growth_write large growth_dd
   step "${GROWTH_FILES:=1000000} empty files are created without an error" growth_write many growth_touch
   step "dd does so without a leader, also after the agent has restarted" growth_write alone growth_leaderless growth_dd
   step "so does the creation of files" growth_write alone-many growth_leaderless growth_touch
-  step "a power cut during growth loses nothing, also on the replica" growth_power_cut
 }
 
 growth_pid() { on m2 'pgrep -f "^/bin/probe ledger"'; }
@@ -15,7 +15,7 @@ growth_row_mb() { on m1 "drover volume status $1 -t '{{.Pool.CapacityMB}}'"; }
 growth_image_mb() { on m2 "du -m --apparent-size /var/lib/drover/pool/xfs/volumes/$id/live.img" | cut -f1; }
 growth_recorded() { [ "$(growth_row_mb "$1")" = "$(growth_image_mb)" ]; }
 growth_dd() { on m2 "dd if=/dev/zero of=$root/large bs=1M count=$GROWTH_MB conv=fsync"; }
-growth_touch() { on m2 "mkdir $root/many && cd $root/many && seq $GROWTH_FILES | xargs touch && sync -f ."; }
+growth_touch() { on m2 "time bin/probe touch $root/many $GROWTH_FILES && sync -f $root"; }
 growth_replica_sum() { on m1 "drover volume export cut --node m1 | tar -xO --wildcards '*kept' | sha256sum"; }
 growth_replicated() { [ "$(growth_replica_sum)" = "$1" ]; }
 
@@ -23,7 +23,8 @@ growth_install() {
   local join
   start_machines m1 m2
   put m1 "$work/current.deb" "$work/probe.tar" "$here/jobs"
-  put m2 "$work/current.deb"
+  put m2 "$work/current.deb" "$work/probe.tar"
+  on m2 'tar -xOf probe.tar layer.tar | tar -x'
   both install_package current.deb
   on m2 sync # the image makes dpkg skip that
   on m1 drover up --service >/dev/null
@@ -53,7 +54,6 @@ growth_write() {
   eventually growth_recorded "$1"
   want 'PID of the task' "$(growth_pid)" "$pid"
 
-  on m2 "rm -rf $root/large $root/many"
   on m1 drover job stop --purge --yes growing
   eventually on m1 drover volume delete --yes "$1"
 }
@@ -66,6 +66,7 @@ growth_leaderless() {
   eventually nodes_ready 2
 }
 
+# growth_power_cut runs first, so that the new pool has to grow with the volume.
 growth_power_cut() {
   local boot size sum writer
   growth_start cut --replicas 1
@@ -85,6 +86,7 @@ growth_power_cut() {
   await_boot m2 "$boot"
 
   eventually growth_pid
+  want 'errors of the pool' "$(on m2 'journalctl -b -u drover -o cat | grep "ERROR.*client.pool" || :')" ''
   want 'checksum after the power cut' "$(on m2 "sha256sum <$root/kept")" "$sum"
   eventually growth_recorded cut
   on m1 drover job stop --purge --yes growing
@@ -96,4 +98,8 @@ growth_power_cut() {
   on m1 "e2fsck -fn /var/lib/drover/pool/xfs/volumes/$id/live.img"
   on m1 drover volume export cut cut.tar
   want 'checksum after the move' "$(on m1 "tar -xOf cut.tar --wildcards '*kept' | sha256sum")" "$sum"
+
+  on m2 'systemctl stop drover && umount /var/lib/drover/pool/xfs && xfs_repair -nf /var/lib/drover/pool/pool.img'
+  on m2 systemctl start drover
+  eventually on m1 drover volume delete --yes cut
 }
