@@ -54,9 +54,6 @@ func (s *Server) Register(
 	if err := errors.Join(s.checkMember(req.Node.ID, 0), s.checkCluster(req.ClusterID, name)); err != nil {
 		return nil, err
 	}
-	if err := checkAgentLevel(name, req.Node.Level); err != nil {
-		return nil, err
-	}
 	if req.CheckDuplicate {
 		return s.checkDuplicate(ctx, req.Node.ID)
 	}
@@ -65,6 +62,9 @@ func (s *Server) Register(
 		return &api.RegisterResponse{Duplicate: true}, nil
 	}
 	if err := errors.Join(s.checkHistory(req.History, name), s.store.Snapshot().CheckPool(req.Node)); err != nil {
+		return nil, err
+	}
+	if err := checkAgentLevel(name, req.Node.Level); err != nil { // requests about duplicates state no level
 		return nil, err
 	}
 	if err := s.checkLocation(ctx, req.Node); err != nil {
