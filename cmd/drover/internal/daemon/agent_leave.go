@@ -175,12 +175,7 @@ func (o *leaveOptions) drainNode(ctx context.Context, a *cli.App, c *api.Client,
 	drainCtx, cancel := context.WithTimeoutCause(ctx, o.deadline, fmt.Errorf("timed out after %s", o.deadline))
 	defer cancel()
 	monitor := &node.DrainMonitor{App: a, Client: c, Node: n, Out: a.Err}
-	if started || n.Drain {
-		err = monitor.Wait(drainCtx)
-	} else {
-		monitor.Remaining, err = migrateAllocs(drainCtx, c, n, a.Err)
-	}
-	if err == nil {
+	if err = monitor.Wait(drainCtx); err == nil {
 		return nil
 	}
 	if started {
