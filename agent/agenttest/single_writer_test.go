@@ -30,10 +30,9 @@ func writerJob(id string) *state.Job {
 func (c *Cluster) purgeOnDownNode(via, home *Node, force bool) (old api.AllocListItem) {
 	c.t.Helper()
 	ctx, w := c.t.Context(), api.WriteOptions{}
-	c.Eventually(time.Minute, func() error { // retry until the feature level is raised
-		_, err := via.API.CreateVolume(ctx, api.VolumeCreateRequest{Name: "pg", NodeID: home.ID()}, w)
-		return err
-	})
+	create := directoryOn(home)
+	create.Name = "pg"
+	c.succeed(via.API.CreateVolume(ctx, create, w))
 	c.waitVolume(via, "pg")
 	if err := c.Run(via, writerJob("db")); err != nil {
 		c.t.Fatal(err)
