@@ -131,6 +131,7 @@ func TestBadInput(t *testing.T) {
 		web + "volume: {}\n":             `c.yml:4: unknown key "volume"; did you mean "volumes"?`,
 		web + "    ports: [80:x]\n":      "c.yml: invalid containerPort: x",
 		web + "    mem_limit: lots\n":    "c.yml: 'services[web].mem_limit' invalid size: 'lots'",
+		web + "    mem_limit: -1\n":      "mem_limit",
 		web + "    depends_on: [db]\n":   `c.yml: service "web" depends on undefined service "db"`,
 		web + "    volumes: [data:/x]\n": `c.yml: service "web" refers to undefined volume data`,
 		web + "    configs: [{source: a, target: true}]\n": "c.yml: a value has the wrong type, perhaps in configs, " +
