@@ -70,7 +70,7 @@ test-rest: deps-test build $(BIN)/hello ## run only the tests that the last make
 	@$(TESTRUN) rest
 
 # One at a time, because the drills need an idle machine.
-SUITES ?= race-core test-cli test-peers test-sso test-data test-apps test-otlp test-windows properties fuzz soak-jobs soak drills
+SUITES ?= test-full race-core test-cli test-peers test-sso test-data test-apps test-otlp test-windows properties fuzz soak-jobs soak drills
 .PHONY: test-release vulncheck
 
 test-release: ## run the suites that CI leaves out, except the virtual machines, and list those that fail (SUITES="soak drills")

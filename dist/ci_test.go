@@ -15,7 +15,7 @@ import (
 // fakeMake records its target, which is its last argument, and fails if $FAILING lists it.
 const fakeMake = `#!/usr/bin/env bash
 target=${*: -1}
-echo "$target${FULL_REPEATS:+:repeats}" >>"$MADE"
+echo "$target" >>"$MADE"
 echo "output of $target"
 [[ " $FAILING " != *" $target "* ]]
 `
@@ -50,8 +50,8 @@ func runCI(t *testing.T, failing string, args ...string) (result ciResult) {
 		t.Fatal(err)
 	}
 	result.Made = slices.Sorted(strings.FieldsSeq(string(targets)))
-	for _, entry := range result.Made {
-		if target, _, _ := strings.Cut(entry, ":"); !strings.Contains(string(out), "output of "+target+"\n") {
+	for _, target := range result.Made {
+		if !strings.Contains(string(out), "output of "+target+"\n") {
 			t.Errorf("the output of %s is missing in:\n%s", target, out)
 		}
 	}
@@ -66,7 +66,7 @@ func runCI(t *testing.T, failing string, args ...string) (result ciResult) {
 }
 
 func TestCIRunsEveryStepThatCanRun(t *testing.T) {
-	all := []string{"build", "check", "deps", "test-build", "test-rest", "test-ui", "test:repeats"}
+	all := []string{"build", "check", "deps", "test", "test-build", "test-rest", "test-ui"}
 	needBuild := []string{
 		"NOT RUN test, which needs build", "NOT RUN test-build, which needs build",
 		"NOT RUN test-rest, which needs build", "NOT RUN test-ui, which needs build",
@@ -89,10 +89,12 @@ func TestCIRunsEveryStepThatCanRun(t *testing.T) {
 	}
 }
 
-func TestCIRunsTheRaceDetectorOnRequest(t *testing.T) {
-	want := ciResult{Made: []string{"build", "deps", "race-core"}}
-	if diff := cmp.Diff(want, runCI(t, "", "race")); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
+func TestCIRunsTheNightlyPartsOnRequest(t *testing.T) {
+	for part, target := range map[string]string{"race": "race-core", "repeats": "test-full"} {
+		want := ciResult{Made: []string{"build", "deps", target}}
+		if diff := cmp.Diff(want, runCI(t, "", part)); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", part, diff)
+		}
 	}
 }
 

@@ -1,5 +1,5 @@
-# Runs the most concurrent packages with the race detector every night. The release workflow calls this one.
-name: Race detector
+# Runs the parts of .ci/run that take too long for every commit. The release workflow calls this one.
+name: Nightly
 
 on:
   schedule:
@@ -15,3 +15,8 @@ jobs:
     uses: ./.github/workflows/ci-part.yml
     with:
       part: race
+
+  repeats:
+    uses: ./.github/workflows/ci-part.yml
+    with:
+      part: repeats

@@ -12,14 +12,14 @@ jobs:
   tests:
     uses: ./.github/workflows/ci.yml
 
-  race:
-    uses: ./.github/workflows/race.yml
+  nightly:
+    uses: ./.github/workflows/nightly.yml
 
   vulnerabilities:
     uses: ./.github/workflows/vulncheck.yml
 
   release:
-    needs: [tests, race, vulnerabilities]
+    needs: [tests, nightly, vulnerabilities]
     permissions:
       contents: write
     runs-on: ubuntu-24.04

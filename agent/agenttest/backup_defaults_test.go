@@ -13,7 +13,7 @@ import (
 // TestFirstDayWithDefaults checks that a cluster without configuration keeps private hourly snapshots, and alerts of
 // a volume without a backup until a user accepts that.
 func TestFirstDayWithDefaults(t *testing.T) {
-	tier.Slow(t, "simulates a day")
+	tier.Slow(t, "simulates hours")
 	inBubble(t, Options{Servers: 1, Alerts: true}, func(t *testing.T, c *Cluster) {
 		n := c.Nodes[0]
 		c.Eventually(time.Minute, func() error { // until the feature level has risen
@@ -31,7 +31,12 @@ func TestFirstDayWithDefaults(t *testing.T) {
 			}
 		}
 
-		time.Sleep(24*time.Hour - time.Minute)
+		// Simulating a running agent for a whole day would take a minute.
+		time.Sleep(time.Minute)
+		n.Crash()
+		time.Sleep(22 * time.Hour)
+		n.Restart()
+		time.Sleep(2*time.Hour - 2*time.Minute)
 		c.Eventually(0, problems(0))
 		time.Sleep(5 * time.Minute)
 		c.Eventually(0, problems(1))

@@ -100,6 +100,12 @@ func (l *releaseLog) deploy(job *state.Job) *state.Rollout {
 func (l *releaseLog) settle(id string) (r *state.Rollout) {
 	l.t.Helper()
 	l.Eventually(20*time.Minute, func() error {
+		// Listing the versions compares them all, which is too slow for polling.
+		d, _, err := l.via.API.JobDeployment(l.t.Context(), id, api.QueryOptions{})
+		if err != nil || d == nil || d.Status != state.RolloutSuccessful {
+			return fmt.Errorf("the deployment is %+v, %v", d, err)
+		}
+
 		resp, _, err := l.via.API.JobVersions(l.t.Context(), id, api.QueryOptions{})
 		if err != nil {
 			return err

@@ -89,12 +89,7 @@ func simulationShards(cached bool) (shards []command) {
 }
 
 func shortTests(packages []string) command {
-	c := command{flags: []string{"-short", "-p=3"}, packages: packages}
-	if tier.FullRepeats() {
-		// With -short, rapid divides its 100 checks by five and its 30 steps by two.
-		c.env = []string{"RAPID_CHECKS=500", "RAPID_STEPS=60"}
-	}
-	return c
+	return command{flags: []string{"-short", "-p=3"}, packages: packages}
 }
 
 // secondTier returns what firstTier leaves out. slow holds the names of the slow tests by package.
@@ -105,7 +100,7 @@ func secondTier(packages []string, slow map[string][]string) []queue {
 			continue
 		}
 
-		c := command{packages: []string{pkg}, tests: slow[pkg]}
+		c := command{env: []string{tier.FewRepeats + "=1"}, packages: []string{pkg}, tests: slow[pkg]}
 		if pkg == "./e2e" {
 			c.flags = []string{"-skip=" + pattern([]string{smokeTest})}
 		}

@@ -13,7 +13,7 @@ import (
 
 // tooSlowForDetector matches the tests that repeat one failure many times, and would dominate the time of the run.
 const tooSlowForDetector = "^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere|" +
-	"FiftyIncrementalBackupsUnderWrites)$"
+	"ManyIncrementalBackupsUnderWrites)$"
 
 // runWithDetector runs the tests of the packages with the race detector, and then without it those that it left out:
 // because they are too slow, because of a build constraint, or because they skipped themselves. detector is the flag

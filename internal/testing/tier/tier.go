@@ -26,14 +26,13 @@ func SkipsSlow() bool {
 	return testing.Short()
 }
 
-// Repeats returns how often a test repeats something: full, but at most limit in the first tier.
+// FewRepeats is the environment variable with which `make test-rest` asks for the repetitions of the first tier.
+const FewRepeats = "FEW_REPEATS"
+
+// Repeats returns how often a test repeats something: full, but at most limit in `make test` and `make test-rest`.
 func Repeats[N int | uint64](full, limit N) N {
-	if testing.Short() && !FullRepeats() {
+	if testing.Short() || os.Getenv(FewRepeats) == "1" {
 		return min(full, limit)
 	}
 	return full
 }
-
-// FullRepeats reports whether FULL_REPEATS=1 asks for all repetitions in the first tier too. CI sets it, because it
-// runs each test only once.
-func FullRepeats() bool { return os.Getenv("FULL_REPEATS") == "1" }

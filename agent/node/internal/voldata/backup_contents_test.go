@@ -18,6 +18,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // series takes successive backups of a volume, as the leader does.
@@ -95,8 +96,9 @@ func changeFiles(ctx context.Context, random *rand.Rand, paths []string) error {
 	return nil
 }
 
-func TestFiftyIncrementalBackupsUnderWrites(t *testing.T) {
-	const backups, files = 50, 2000
+func TestManyIncrementalBackupsUnderWrites(t *testing.T) {
+	const files = 2000
+	backups := tier.Repeats(50, 6)
 	s, random := newPoolSeries(t), rand.New(rand.NewPCG(1, 2))
 	paths := make([]string, files)
 	for i := range paths {

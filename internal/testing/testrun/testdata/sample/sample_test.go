@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"pgregory.net/rapid"
-
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
 )
@@ -27,7 +25,7 @@ func record(t *testing.T, amounts ...int) {
 
 func slow(t *testing.T) {
 	tier.Slow(t, "an example")
-	record(t)
+	record(t, tier.Repeats(20, 3))
 }
 
 func TestSlow(t *testing.T) { slow(t) }
@@ -40,15 +38,6 @@ func TestSlowSubtest(t *testing.T) {
 }
 
 func TestRepeats(t *testing.T) { record(t, tier.Repeats(20, 3)) }
-
-func TestProperty(t *testing.T) {
-	checks, steps := 0, 0
-	rapid.Check(t, func(t *rapid.T) {
-		checks++
-		t.Repeat(map[string]func(*rapid.T){"step": func(*rapid.T) { steps++ }})
-	})
-	record(t, checks, steps)
-}
 
 func TestPrerequisite(t *testing.T) { need.Program(t, "no-such-program") }
 
