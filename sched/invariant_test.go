@@ -354,7 +354,7 @@ func (h *history) checkBatchLimit(plan *state.ApplyPlan) {
 func (h *history) checkConverges(opts Options) {
 	w := h.w
 	passes, work, extraPasses := 0, 0, 0
-	updated := map[string]bool{}
+	updated, blocked := map[string]bool{}, map[string]bool{}
 	for j := range w.snap().Jobs() {
 		if j.AllAtOnce { // such a group ends the current plan and takes the next one
 			extraPasses += 2 * len(j.TaskGroups)
@@ -404,8 +404,13 @@ func (h *history) checkConverges(opts Options) {
 		passes = passes + 1
 		work = work + allocs
 		extraPasses = extraPasses + 2*len(plan.Rollouts)
-		if limit := (work+opts.PlanCopies-1)/opts.PlanCopies + 1 + extraPasses; passes > limit {
+		if limit := (work+opts.PlanCopies-1)/opts.PlanCopies + 1 + extraPasses + len(blocked); passes > limit {
 			h.t.Fatalf("took %d passes for %d allocations at %d per plan", passes, work, opts.PlanCopies)
+		}
+
+		// Once a job is recorded as blocked, the next pass continues its update without the stranded slots.
+		for _, change := range plan.Blocked {
+			blocked[change.JobID] = true
 		}
 	}
 	cmds, _, wake := Reconcile(w.snap(), NewCursor(opts), w.now)
