@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/platforms"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/internal/imageshare"
 	"github.com/drover-io/drover/runtime"
@@ -126,6 +128,31 @@ func testTagMovesDuringVerification(t *testing.T, h *host) {
 	t.Run("invalid", func(t *testing.T) { verifyWhileTagMoves(t, d, withFalseDiffID(t, private.img), "moving!") })
 }
 
+// collectContinuously makes containerd collect garbage until stop is called, as other pulls do on a busy node.
+func collectContinuously(t *testing.T, d *Driver) (stop func()) {
+	s, ctx, err := d.session(t.Context())
+	manager := valueOf(s, err).LeasesService()
+
+	var stopped atomic.Bool
+	var collector errgroup.Group
+	collector.Go(func() (err error) {
+		for err == nil && !stopped.Load() {
+			var lease leases.Lease
+			if lease, err = manager.Create(ctx, leases.WithRandomID()); err == nil {
+				err = manager.Delete(ctx, lease, leases.SynchronousDelete)
+			}
+		}
+		return err
+	})
+
+	return func() {
+		stopped.Store(true)
+		if err := collector.Wait(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // verifyWhileTagMoves verifies an image while the node pulls a newer one by the same tag.
 func verifyWhileTagMoves(t *testing.T, d *Driver, older v1.Image, wantUnverified ...string) {
 	var registry *stubRegistry
@@ -148,6 +175,7 @@ func verifyWhileTagMoves(t *testing.T, d *Driver, older v1.Image, wantUnverified
 	pullUnverified(t, d, registry)
 	defer leaveContainer(t, d, "moving", registry.name())()
 
+	defer collectContinuously(t, d)()
 	moveTag.Store(true)
 	if err := verifyPulled(t, d, "moving", registry.name(), shopAllowed); err != nil || moveTag.Load() {
 		t.Fatalf("got the error %v, and the tag has moved: %t", err, !moveTag.Load())
