@@ -131,11 +131,11 @@ func TestBadInput(t *testing.T) {
 		web + "volume: {}\n":             `c.yml:4: unknown key "volume"; did you mean "volumes"?`,
 		web + "    ports: [80:x]\n":      "c.yml: invalid containerPort: x",
 		web + "    mem_limit: lots\n":    "c.yml: 'services[web].mem_limit' invalid size: 'lots'",
-		web + "    mem_limit: -1\n":      "mem_limit",
+		web + "    mem_limit: -1\n":      "c.yml: services.web.mem_limit: invalid value -1: must not be negative",
 		web + "    depends_on: [db]\n":   `c.yml: service "web" depends on undefined service "db"`,
 		web + "    volumes: [data:/x]\n": `c.yml: service "web" refers to undefined volume data`,
-		web + "    configs: [{source: a, target: true}]\n": "c.yml: a value has the wrong type, perhaps in configs, " +
-			"secrets, volumes or extends: interface conversion: interface {} is bool, not string",
+		web + "    configs: [{source: a, target: true}]\n": "c.yml: services.web.configs.[0]: unexpected type bool " +
+			"for target",
 		web + "    profiles: [debug]\n": "c.yml: all services belong to profiles; enable one, such as --profile debug",
 		web + "    user: ${WHO:?say who}\n": "c.yml: error while interpolating services.web.user: required variable " +
 			"WHO is missing a value: say who",

@@ -19,7 +19,7 @@ func TestReadEnv(t *testing.T) {
 		"A=hunter2\xe9":                                    ".env: line 1, column 10: the text is not UTF-8",
 		"# caf\xe9\nB=2":                                   ".env: line 1, column 6: the text is not UTF-8",
 		strings.Repeat("A=$A$A\n", 40):                     "insert more than 16 MiB",
-		"=hunter2":                                         "has no name",
+		"=hunter2":                                         ".env:1: invalid line",
 		"A=${B:?hunter2}":                                  "B is not set",
 	} {
 		files := []Source{{Name: "base.env", Text: []byte("A=first")}, {Name: ".env", Text: []byte(text)}}
