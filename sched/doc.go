@@ -1,5 +1,6 @@
 // Package sched makes all scheduling decisions. Each decider is a pure function of a snapshot and a time. It returns
-// the commands that move the cluster one step towards the desired state, and the time at which to run it again.
+// the commands that move the cluster one step towards the desired state, and the time at which to run it again. The
+// package uses no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
 //
 //	NodeLoss        marks nodes as disconnected or down, subject to the eviction guard
 //	LaunchesExcept  starts the runs of periodic jobs that are due
@@ -33,8 +34,6 @@
 //	planBuilder  builds the plan within its size limits   reconcile_plan.go
 //	outcome      says when to evaluate the job again      reconcile_outcome.go
 //
-// The package uses no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
-//
 // # Adding a filter
 //
 //  1. Compile what it needs from the job into groupSpec (filter_spec.go). Implement filter, and a reason with a remedy.
@@ -47,8 +46,7 @@
 // # Adding a score
 //
 //  1. Implement scorer and list it in scorers (score.go). Cache what it derives from a node in fleetNode.
-//  2. Rebalancing uses it too. In rebalance.go, give its reason in improvement, or exclude it in balances.
-//  3. Add it to the table in docs/internals/scheduling.md.
+//  2. List it in docs/internals/scheduling.md. In rebalance.go, name it in improvement, or exclude it in balances.
 //
 // # Adding a controller
 //
