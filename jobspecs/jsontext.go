@@ -2,7 +2,6 @@ package jobspecs
 
 import (
 	"bytes"
-	"encoding/json"
 	"encoding/json/jsontext"
 	"errors"
 	"io"
@@ -77,7 +76,8 @@ func (c *collector) parseJSONText(name string, src []byte) *jsonValue {
 	}
 
 	// Like encoding/json, it accepts the escape of half a surrogate pair. readElements reports duplicate names.
-	t.dec = jsontext.NewDecoder(bytes.NewBuffer(src), json.DefaultOptionsV1())
+	t.dec = jsontext.NewDecoder(bytes.NewBuffer(src),
+		jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
 	v := t.readValue()
 	if rest := bytes.TrimLeft(src[t.dec.InputOffset():], " \t\r\n"); v != nil && len(rest) > 0 {
 		at := len(src) - len(rest)
