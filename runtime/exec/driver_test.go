@@ -350,7 +350,7 @@ func TestMissingInitMain(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	t.Setenv(execinit.Marker, "1")
-	if _, err := Open(Config{Dir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "InitMain") {
+	if _, err := Open(Config{Dir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "execinit.Main") {
 		t.Errorf("got %v", err)
 	}
 }
