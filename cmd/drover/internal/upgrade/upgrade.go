@@ -58,7 +58,7 @@ Exit codes:
   1  the upgrade could not start, or has failed
   2  the upgrade is complete, but some nodes must be upgraded by hand`,
 		Example: `  drover upgrade --from ./release --dry-run
-  drover upgrade --from https://example.com/drover/0.5.1/
+  drover upgrade --from https://example.com/drover/0.8.0/
   drover upgrade --from ./drover --yes --batch-size 5`,
 		SuggestFor: []string{"update"},
 		Args:       cobra.ArbitraryArgs,
