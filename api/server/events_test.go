@@ -238,10 +238,10 @@ func TestEventTopics(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		for query, want := range map[string]int{
-			"": 5, "topic=*": 5, "topic=*:*": 5, "topic=Job": 1, "topic=Job:web": 1, "topic=Job:we": 0,
+			"": 6, "topic=*": 6, "topic=*:*": 6, "topic=Job": 1, "topic=Job:web": 1, "topic=Job:we": 0,
 			"topic=*:web":          2,
 			"topic=Allocation:web": 1, "topic=Allocation:" + a.ID: 1, "topic=Allocation:n1": 1, "topic=Node:name-n1": 1,
-			"topic=Job&topic=Node": 2, "namespace=elsewhere": 3, "namespace=*": 5, "topic=Cluster": 2,
+			"topic=Job&topic=Node": 2, "namespace=elsewhere": 4, "namespace=*": 6, "topic=Cluster": 3,
 		} {
 			res, data := h.raw("s1:4646", "GET", "/v1/event/stream?follow=false&"+query, nil, nil)
 			if got := bytes.Count(data, []byte(`"Topic"`)); res.StatusCode != http.StatusOK || got != want {

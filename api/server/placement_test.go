@@ -16,9 +16,6 @@ func TestSchedulerConfiguration(t *testing.T) {
 		if err != nil || got.SchedulerConfig.SchedulerAlgorithm != "binpack" || got.SchedulerConfig.ModifyIndex != 0 {
 			t.Fatalf("default configuration: %+v, %v", got, err)
 		}
-		wantCode(t, errOf(c.SetSchedulerConfig(ctx, api.SchedulerConfigRequest{SchedulerAlgorithm: "spread"}, nil,
-			api.WriteOptions{})), api.CodeConflict)
-		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		wantCode(t, errOf(c.SetSchedulerConfig(ctx, api.SchedulerConfigRequest{SchedulerAlgorithm: "best"}, nil,
 			api.WriteOptions{})), api.CodeInvalid)
 		if _, err := c.SetSchedulerConfig(ctx, api.SchedulerConfigRequest{SchedulerAlgorithm: "spread",

@@ -1,9 +1,6 @@
 package job
 
 import (
-	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"testing"
 	"time"
@@ -44,31 +41,6 @@ func TestFailingCheckIsFatalAtHealthyDeadline(t *testing.T) {
 		if got, want := reason != "", minute == 5; got != want {
 			t.Errorf("minute %d: the reason is %q", minute, reason)
 		}
-	}
-}
-
-func TestFailDeploymentOnAnAgentWithoutReasons(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		switch {
-		case r.Method == http.MethodGet:
-			fmt.Fprint(w, `[{"ID": "d"}]`)
-		case r.URL.Query().Has("reason"):
-			w.WriteHeader(http.StatusBadRequest)
-			fmt.Fprint(w, `{"Code": "invalid", "Message": "no such parameter"}`)
-		default:
-			fmt.Fprint(w, `{}`)
-		}
-	}))
-	defer server.Close()
-	c, err := api.New(api.Config{Addr: server.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	m := &versionMonitor{jobWatcher: &jobWatcher{client: c, id: "web"}}
-	if err := m.failDeployment(t.Context(), "it crashes"); err != nil {
-		t.Error(err)
 	}
 }
 

@@ -55,7 +55,6 @@ func TestExitCodeFollowsTheVerdict(t *testing.T) {
 		exit int
 		text string
 	}{
-		"":                             {0, "The allocation is running"}, // the server has no verdicts
 		state.VerdictSucceeded:         {0, "The allocation is running"},
 		state.VerdictAwaitingPromotion: {0, "The canaries of version 0 are healthy"},
 		state.VerdictFailed:            {1, "s: the reason"},
@@ -68,10 +67,7 @@ func TestExitCodeFollowsTheVerdict(t *testing.T) {
 	} {
 		responses := map[string]any{
 			"web": api.JobView{Job: webJob()}, "allocations": runningAlloc(), "why": state.Explanation{},
-		}
-		if code != "" {
-			total := state.VerdictCounts{Wanted: 1}
-			responses["verdict"] = state.Verdict{Code: code, Reason: "the reason", Total: total}
+			"verdict": state.Verdict{Code: code, Reason: "the reason", Total: state.VerdictCounts{Wanted: 1}},
 		}
 		c := serve(t, func(name string) any { return responses[name] })
 

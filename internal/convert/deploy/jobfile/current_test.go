@@ -11,6 +11,7 @@ import (
 
 const converted = `job "shop" {
   group "web" {
+    update { fail_fast = true }
     network { mode = "bridge" }
     service {
       name = "web"
@@ -45,7 +46,6 @@ func TestFileOfAProjectIsEdited(t *testing.T) {
 	st.Check(t, nil, edit, st.Cases[string]{
 		"web scoped=true":      {"free name": st.All()},
 		"shop-web scoped=true": {"name is taken": taken},
-		"web scoped=":          {"not finalized": func(c *st.Cluster) { c.Level = 6 }},
 	})
 }
 

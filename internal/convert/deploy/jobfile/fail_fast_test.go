@@ -1,6 +1,7 @@
 package jobfile
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/internal/convert/deploy"
@@ -9,7 +10,8 @@ import (
 )
 
 func TestChangesEnableFailFast(t *testing.T) {
-	for _, old := range []*version{shop(t), written(t, handwritten)} {
+	for _, old := range []*version{written(t, strings.Replace(converted, "fail_fast = true", "", 1)),
+		written(t, handwritten)} {
 		step := func(s settings, want string) {
 			t.Helper()
 			s.Task = old.Job.TaskGroups[0].Tasks[0].Name

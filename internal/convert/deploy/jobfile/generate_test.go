@@ -87,7 +87,7 @@ func TestUpdateKeepsScalingDigestsAndEdits(t *testing.T) {
 	g.Task("proxy").Resources.MemoryMB = 77
 
 	v := apply(t, old, settings{Task: "app", MemoryMB: 64, RemoveEnv: []string{"A"}})
-	wantChanges(t, old, v, "A= memory=64")
+	wantChanges(t, old, v, "A= memory=64 fail_fast=true")
 	for _, want := range []string{"# ours", "${var.tag}", "count = 4", "memory = 77"} {
 		if !strings.Contains(v.Submission.Source, want) {
 			t.Errorf("the file lacks %q:\n%s", want, v.Submission.Source)
@@ -106,7 +106,7 @@ func TestJobWithoutEditableFile(t *testing.T) {
 	} {
 		old := &version{Job: written(t, handwritten).Job, Submission: source}
 		v := apply(t, old, settings{Task: "proxy", Image: "proxy:2"})
-		wantChanges(t, old, v, "image=proxy:2")
+		wantChanges(t, old, v, "image=proxy:2 fail_fast=true")
 		if v.Submission != nil || source != nil && len(v.Warnings) != 1 {
 			t.Errorf("%s: got the source %v and the warnings %q", name, v.Submission, v.Warnings)
 		}

@@ -42,7 +42,7 @@ func TestNewVolumeIsListed(t *testing.T) {
 }
 
 func TestUpdateSettingsAreKeptAndRemoved(t *testing.T) {
-	v := apply(t, shop(t), settings{Volume: "/data"})
+	v := shop(t)
 	step := func(s settings, want string) state.UpdateStrategy {
 		t.Helper()
 		next, err := tryAt(state.MaxLevel, v, s)
@@ -54,7 +54,7 @@ func TestUpdateSettingsAreKeptAndRemoved(t *testing.T) {
 		}
 		return v.Job.TaskGroups[0].Update
 	}
-	step(settings{Image: "shop:1"}, "")
+	step(settings{Volume: "/data"}, "")
 	original := v.Submission.Source
 
 	step(settings{Snapshots: []string{"db", "db"}}, "db")
