@@ -199,6 +199,8 @@ func TestRestartNeedsImage(t *testing.T) {
 		h.wantStartsAndError(1, "registry is down")
 		s.down.Store(false)
 		h.sleep(time.Minute)
+		h.run(granted(as, 100)) // the first grant has ended with the error
+		h.sleep(10 * time.Second)
 		h.wantStartsAndError(2, "")
 
 		s.down.Store(true)
@@ -283,7 +285,9 @@ func TestTokenRestartWaitsForImageUntilExpiry(t *testing.T) {
 		h.sleep(3*time.Minute + time.Second)
 		h.wantStartsAndError(1, "registry is down")
 		s.down.Store(false)
-		h.sleep(time.Minute)
+		h.sleep(55 * time.Second)
+		h.run(granted(service(a), 20))
+		h.sleep(5 * time.Second)
 		h.wantStartsAndError(2, "")
 
 		s.down.Store(true)

@@ -45,17 +45,19 @@ func TestSecretDirectory(t *testing.T) {
 		}
 
 		h.serveItems(map[string]string{"a": "1", "bin:base64": "AP8=", "empty": "", "own": "item"})
-		h.run(withTemplates(template("secrets/d/own", "template", "noop"),
+		as := withTemplates(template("secrets/d/own", "template", "noop"),
 			secretTemplate("all.files", `{{ droverSecretFiles "app" false "./d" }}`),
 			secretTemplate("one.files", `{{ droverSecretFiles "app" true "./d" "x/y" "a" "z" "none" }}`),
-			secretTemplate("none.files", `{{ droverSecretFiles "none" true "./e" }}`)))
+			secretTemplate("none.files", `{{ droverSecretFiles "none" true "./e" }}`))
+		h.run(as)
 		wantNames("d", "a", "bin", "empty", "own", "x")
 		wantNames("e")
 		h.wantFile("a/secrets/d/bin", "\x00\xff")
 
 		// The second version is refused, and the files stay.
-		for _, items := range []map[string]string{{"a": "2"}, {"a": "2", "../../local/x": "3"}} {
+		for i, items := range []map[string]string{{"a": "2"}, {"a": "2", "../../local/x": "3"}} {
 			h.serveItems(items)
+			h.run(granted(as, uint64(20+i)))
 			h.sleep(time.Minute)
 			h.wantRunning(1)
 			wantNames("d", "a", "own", "x")

@@ -208,6 +208,10 @@ func TestTemplateChanges(t *testing.T) {
 				}
 				v.set("a", "2")
 				h.sleep(time.Minute)
+				if c.tpl.ChangeMode == state.ChangeRestart {
+					h.run(granted(withTemplates(c.tpl), 20))
+					h.sleep(time.Minute)
+				}
 				h.reopen()
 				h.sleep(time.Minute)
 				after := h.file("a/local/f")

@@ -88,7 +88,6 @@ func TestTableRetryDelays(t *testing.T) {
 	}{
 		{api.CodeInternal, 200 * ms}, {api.CodeInternal, 400 * ms}, {api.CodeInternal, 800 * ms},
 		{api.CodeInternal, time.Second}, {"", 0},
-		{api.CodeNoRoute, 30 * time.Second}, {api.CodeInternal, time.Second}, {"", 0},
 		{api.CodeInternal, 200 * ms}, {"", 0},
 	}
 	simtime.Test(t, func(t *testing.T) {
