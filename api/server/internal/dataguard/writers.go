@@ -27,19 +27,22 @@ func (c checker) secondWriter(g *state.TaskGroup, label string) *api.Error {
 		old = nil
 	}
 
-	// Compose has no key for an access mode. A service shares a volume with start-first, or if it has always done so.
 	isClusterVolume := v != nil || r.Create || r.CapacityMB > 0
 	switch {
 	case !isClusterVolume && !c.isLocalHostVolume(key):
 		return nil
-	case followsDocker(g) && startsFirst(g):
-		return nil
-	case followsDocker(g) && !c.Scales && !c.hadOneWriter(g, key):
+	case c.composeShares(g, key):
 		return nil
 	case !isClusterVolume && (c.onDistinctHosts(g) || !c.hadOneWriter(g, key)): // other nodes have other directories
 		return c.overlappingWriter(old, g, label)
 	}
 	return cmp.Or(c.replicatedWriter(old, g, label), c.overlappingWriter(old, g, label))
+}
+
+// composeShares reports whether a Compose service, which has no key for an access mode, may share a volume. It says so
+// with start-first, or with replicas in its file unless the volume has had a single writer.
+func (c checker) composeShares(g *state.TaskGroup, key string) bool {
+	return followsDocker(g) && (startsFirst(g) || (!c.Scales && !c.hadOneWriter(g, key)))
 }
 
 // replicatedWriter refuses a writer's second allocation. old is the stored group if it is a writer too, or nil.
