@@ -48,7 +48,8 @@ func (v version) equalFold(s, t string) bool {
 
 	for _, a := range s {
 		b, size := utf8.DecodeRuneInString(t)
-		if t = t[size:]; a != b && (v.lacks(a) || v.lacks(b)) {
+		t = t[size:]
+		if a != b && (v.lacks(a) || v.lacks(b)) {
 			return false
 		}
 	}
