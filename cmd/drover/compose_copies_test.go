@@ -88,7 +88,13 @@ func TestReadOnlyMountLeavesFilledVolumeIntact(t *testing.T) {
 		stored := h.converted(strings.Replace(project, ":ro", "", 1))
 		h.must("apply", "--stack", "p", "-f", h.file("p.hcl", string(stored.Job)))
 
-		h.pipe("", apply, 0, "")
+		// The node runs no containers, so the apply would find no place for the copy.
+		req := api.VolumeCreateRequest{Name: h.converted(project).Fills[0].Volume, Unfilled: true}
+		if _, err := h.api.CreateVolume(t.Context(), req, api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+
+		h.pipe("", apply, 0, `no longer mounts volume "p_icon"`)
 		h.pipe("", apply, 0, "unchanged")
 		h.wantJobs("default/p:1")
 		h.must("volume", "status", "p_icon")
