@@ -33,13 +33,12 @@ func (c *converter) writeUpdateDeadlines(w *workload, b *hclgen.Body) {
 	healthy := progress - time.Second
 	if progress == defaultProgress {
 		healthy = max(defaultHealthy, w.startupTime()+seconds(w.minReady)+time.Minute)
-		progress = max(progress, healthy+time.Minute)
 	}
 
 	if w.kind != "Deployment" {
 		progress = 0
 	} else {
-		progress = max(cmp.Or(seconds(w.progressDeadline), defaultProgress), seconds(w.minReady+2))
+		progress = max(progress, seconds(w.minReady+2))
 		healthy = min(max(healthy, seconds(w.minReady+1)), progress-time.Second)
 	}
 	setUnless(b, "healthy_deadline", healthy, defaultHealthy)
