@@ -109,8 +109,8 @@ test-arm64: ## run a container job with the arm64 package under qemu
 race: ## run all tests except e2e with the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v /e2e)
 
-RACE_CORE = ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
-  ./agent/peers ./agent/alerts ./checks ./agent/node/... ./agent/server/... ./api/server/... ./network/proxy
+RACE_CORE = ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./metrics/usage \
+  ./api/peers ./health/alerts ./runtime/checks ./agent/node/... ./agent/server/... ./apiserver/... ./ingress/proxy
 
 race-core: deps-test build $(BIN)/hello ## run all tests of the most concurrent packages, with the race detector where they allow it
 	@$(TESTRUN) race $(RACE_CORE)
@@ -118,7 +118,7 @@ race-core: deps-test build $(BIN)/hello ## run all tests of the most concurrent 
 properties: ## check the scheduler's invariants on CASES (default 10000) random histories each and on all of LENGTH (default 4) events, kill leaders 50 times, soak SEEDS (default 200), simulate YEARS (default 10) and run JOBS (default 2000) generated jobs in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestInvariants|TestAnyRollout|TestSearchFindsBestNode|TestRequeueSetMatchesReference|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
 	$(GO) test -timeout 120m -v ./sched/internal/histories -run TestHistories -length $(or $(LENGTH),4)
-	$(GO) test -timeout 60m ./agent/server/internal/pools -run TestHistories -histories $(or $(CASES),10000)
+	$(GO) test -timeout 60m ./volumes/pool/poolleader -run TestHistories -histories $(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
 	$(GO) test -timeout 240m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)
 	$(GO) test -timeout 60m ./agent/agenttest -run TestSimulatedYear -year.seeds $(or $(YEARS),10)

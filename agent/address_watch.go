@@ -10,12 +10,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/host/addrwatch"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/nodes/addrwatch"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // ErrAddressChanged is the error with which Run returns if the agent must restart to use the machine's new address. See

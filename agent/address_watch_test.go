@@ -10,9 +10,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/host/addrwatch"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/nodes/addrwatch"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/agent/alerts"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/health/alerts"
 	"github.com/drover-io/drover/state"
 )
 

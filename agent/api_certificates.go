@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 )
 
 // listenRecorder is a Network on which all ports are in use.

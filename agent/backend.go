@@ -9,17 +9,17 @@ import (
 	"sort"
 	"time"
 
-	"github.com/drover-io/drover/agent/internal/prereq"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/apply/prereq"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/task/jobcheck"
-	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/jobcheck"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/status/condition"
 	"github.com/drover-io/drover/ui"
 )
 

@@ -7,10 +7,10 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/drover-io/drover/agent/internal/consulports"
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/api/consul"
+	"github.com/drover-io/drover/api/peers"
+	"github.com/drover-io/drover/apiserver/consul"
+	"github.com/drover-io/drover/apiserver/consul/consulports"
 	"github.com/drover-io/drover/state"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/agent/internal/datadir"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/auth/trust"
 )
 
 func TestReplacedDataDirIsNotWritten(t *testing.T) {

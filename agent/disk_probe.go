@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/internal/datadir"
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/state"
 )
 

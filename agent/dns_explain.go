@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/network/edge"
-	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
 

@@ -6,7 +6,7 @@
 // agent gossips and serves the API, forwarding the requests that it cannot handle itself.
 //
 // This package manages the data directory and node identity, the peer listener and dialer, gossip, leaving the cluster,
-// and configuration reloads. Configuration (agent/config), scheduling (sched), replication (consensus) and task
+// and configuration reloads. Configuration (config), scheduling (sched), replication (consensus) and task
 // execution (runtime) live elsewhere.
 //
 // Open sets the agent up, Run runs it until its context is canceled, and Close releases its resources. Stopping an

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/preflight"
+	"github.com/drover-io/drover/health/preflight"
 	"github.com/drover-io/drover/internal/panics"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/preflight"
-	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/health/preflight"
+	"github.com/drover-io/drover/network/hostports"
 	"github.com/drover-io/drover/state"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent/node"
-	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/network/hostports"
 	"github.com/drover-io/drover/state"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/preflight"
-	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/health/preflight"
+	"github.com/drover-io/drover/network/hostports"
 	"github.com/drover-io/drover/state"
 )
 

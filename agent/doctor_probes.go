@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/preflight"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/health/preflight"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/site"
 )
 
 const (

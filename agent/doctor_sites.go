@@ -8,10 +8,10 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/preflight"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/health/preflight"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/site"
 )
 
 // self describes this agent as the other members see it.

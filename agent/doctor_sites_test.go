@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/state/site"
 )
 
 func TestDoctorProbesPrivateAddressesOnlyWithinTheirSite(t *testing.T) {

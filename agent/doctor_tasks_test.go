@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/drover-io/drover/internal/network/podprobe"
+	"github.com/drover-io/drover/network/podprobe"
 	"github.com/drover-io/drover/state"
 )
 

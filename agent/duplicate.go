@@ -10,15 +10,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/host/machineid"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/nodes/machineid"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 // duplicateQueryTimeout limits each request of an agent that may be a copy.
@@ -237,7 +237,7 @@ func (a *Agent) reportDuplicate(ctx context.Context, reason string) error {
 	return fmt.Errorf("%s is a copy of the data directory of node %s: %s. To add this machine as a new node, make "+
 		"sure that the other machine still has its data, then empty the directory and join again. To replace the "+
 		"node and use this copy of its volumes, stop the other machine and run `drover node adopt %s`",
-		a.cfg.DataDir, a.NodeID(), reason, suggest.Quote(a.cfg.DataDir))
+		a.cfg.DataDir, a.NodeID(), reason, wording.ShellQuote(a.cfg.DataDir))
 }
 
 // savedServers returns the likely peer addresses of other servers, without the help of gossip.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 )
 
 // Enrol joins this machine to a cluster as Open does, but does not open the rest of the agent. An agent started later

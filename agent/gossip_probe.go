@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
+	"github.com/drover-io/drover/status/condition"
 )
 
 const (

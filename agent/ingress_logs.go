@@ -8,7 +8,7 @@ import (
 	"io/fs"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
 )
 
 // IngressLogs writes this node's ingress access log to w.

@@ -13,13 +13,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state/site"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/auth/trust"
 )
 
 // joinDialTimeout limits a TCP connect, which the server's kernel completes even if its agent is busy.

@@ -4,10 +4,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/drover-io/drover/agent/metrics"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/metrics"
 	"github.com/drover-io/drover/runtime"
 )
 

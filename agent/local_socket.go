@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 )
 
 // socketFile is the Unix socket for local users, on which root needs no token. It is in the data directory because

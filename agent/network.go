@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/network/multiplex"
+	"github.com/drover-io/drover/internal/multiplex"
 )
 
 // Network abstracts how an agent listens and dials. Tests use an in-memory implementation.

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/kubernetes"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/apart"
+	"github.com/drover-io/drover/jobspecs/kubernetes"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
 )

@@ -13,12 +13,12 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/drover-io/drover/agent/internal/callback"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/limit"
-	"github.com/drover-io/drover/internal/network/multiplex"
+	"github.com/drover-io/drover/internal/multiplex"
+	"github.com/drover-io/drover/network/sites/callback"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 const (

@@ -11,12 +11,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/agent/metrics"
-	"github.com/drover-io/drover/internal/network/multiplex"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/internal/multiplex"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/metrics"
 )
 
 // withPeerListener runs f in simulated time with a peer listener and a function that dials it from another host.

@@ -4,8 +4,8 @@ import (
 	"crypto/x509"
 	"net"
 
-	"github.com/drover-io/drover/internal/network/regioncert"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/regions"
 )
 
 // regionConn is a connection from the leader of a paired region. It never reaches the API.
@@ -30,7 +30,7 @@ func claimingRegion(c net.Conn) (regionConn, bool) {
 	}
 
 	chain := encrypted.ConnectionState().PeerCertificates
-	_, claims := regioncert.Claim(chain)
+	_, claims := regions.Claim(chain)
 	return regionConn{c, chain}, claims
 }
 

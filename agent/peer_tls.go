@@ -8,11 +8,11 @@ import (
 	"net"
 	"sync"
 
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/network/multiplex"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/api/peers"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/internal/multiplex"
 )
 
 // peerTLS encrypts and authenticates connections between agents. In an open cluster it has no keys and passes

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/server"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/auth/trust"
 )
 
 // clusterKeys returns the keys of a "server" and a "worker" of one cluster, and of a "stranger": a server of another

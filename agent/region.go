@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/pause"
 )
 

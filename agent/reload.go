@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 )
 
 // Results of a configuration reload, used as metric labels.

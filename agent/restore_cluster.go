@@ -14,10 +14,10 @@ import (
 
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/server"
-	"github.com/drover-io/drover/internal/backup/backupmanifest"
-	"github.com/drover-io/drover/internal/host/machineid"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/nodes/machineid"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // restoreCluster makes this agent the only server of the cluster in a snapshot. The other members trust it because the

@@ -7,15 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/backup/backupmanifest"
-	"github.com/drover-io/drover/internal/backup/rest"
-	"github.com/drover-io/drover/internal/backup/restic"
-	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup/rest"
+	"github.com/drover-io/drover/backup/restic"
+	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/s3test"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // backUpOpenCluster writes a backup whose state has another location, another recovery code and an expired backup.

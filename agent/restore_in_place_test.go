@@ -3,8 +3,8 @@ package agent
 import (
 	"testing"
 
-	"github.com/drover-io/drover/internal/host/machineid"
 	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/nodes/machineid"
 	"github.com/drover-io/drover/state"
 )
 

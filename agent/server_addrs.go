@@ -1,6 +1,6 @@
 package agent
 
-import "github.com/drover-io/drover/agent/config"
+import "github.com/drover-io/drover/config"
 
 // serverAddrs returns the servers' peer addresses in order of preference: this agent, the leader, then the others.
 func (a *Agent) serverAddrs() []string {

@@ -15,9 +15,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/node"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/pause"
 )
 

@@ -20,14 +20,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/internal/callback"
-	"github.com/drover-io/drover/agent/internal/sitemembers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/network/sites/callback"
+	"github.com/drover-io/drover/network/sites/sitemembers"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/agent/internal/callback"
-	"github.com/drover-io/drover/agent/internal/sitemembers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/network/sites/callback"
+	"github.com/drover-io/drover/network/sites/sitemembers"
 )
 
 const (

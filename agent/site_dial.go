@@ -8,10 +8,10 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/drover-io/drover/agent/internal/callback"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/network/sites/callback"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state/site"
 )
 
 // spliceAttemptTimeout is how long one server may take to connect a splice before the next is tried.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/state/site"
 )
 
 // enrollInSite sends a request to join. If this node or the cluster uses sites, the cluster first verifies that the

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/internal/datadir"
-	"github.com/drover-io/drover/internal/backup/backupmanifest"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/backup/backupmanifest"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // Membership describes how an agent creates, joins or restores a secure cluster. An existing member stays a member, and

@@ -11,13 +11,13 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/drover-io/drover/internal/host/mountsafe"
+	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/hashicorp/go-hclog"
 	"github.com/moby/sys/mountinfo"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/node"
+	"github.com/drover-io/drover/config"
 )
 
 // Trace is a resource that an agent has created on its host outside the data directory.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // downloadStallTimeout is how long the download of an upgrade's file may make no progress.

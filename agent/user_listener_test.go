@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/trust"
 )
 
 // newTestMember returns a member with an API certificate for 10.0.0.1.

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/pinned"
+	"github.com/drover-io/drover/internal/pinned"
 )
 
 // Config holds the agent address and the credentials of a Client.

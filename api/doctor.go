@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Statuses of a Finding and of a PortProbe.

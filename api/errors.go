@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Error codes. Scripts can rely on them, whereas messages may change.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/state"
 )
 

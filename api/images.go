@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // ImageHolder is a node that stores a complete image.

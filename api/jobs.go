@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/jobchange"
+	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // A client and a cluster work together if both support feature.MinLevel of the newer one, which therefore decides.

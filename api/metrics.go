@@ -65,7 +65,7 @@ func (c *Client) MetricsOf(ctx context.Context, ref AgentRef, format string) (io
 
 // Kinds of metrics.
 //
-// Deprecated: Use the constants of the same names in package api/server.
+// Deprecated: Use the constants of the same names in package apiserver.
 const (
 	KindCounter   = "counter"
 	KindGauge     = "gauge"
@@ -74,7 +74,7 @@ const (
 
 // Roles that serve a metric.
 //
-// Deprecated: Use the constants of the same names in package api/server.
+// Deprecated: Use the constants of the same names in package apiserver.
 const (
 	OnAgent  = "agent"
 	OnServer = "server"

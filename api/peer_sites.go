@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/state/site"
 )
 
 // CallsRequest waits until a server needs a connection from an agent. In a cluster with sites, every agent keeps one

@@ -3,7 +3,7 @@ package api
 import (
 	"reflect"
 
-	"github.com/drover-io/drover/api/internal/appview"
+	"github.com/drover-io/drover/api/appview"
 )
 
 // releaseRoutes returns the routes of the versions of applications. They serve the web UI, and have no client methods.

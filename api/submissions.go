@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // JobSubmission is the source that a job version was submitted from.

@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 // EnrolRequest enrolls an invited node as a member of the cluster.

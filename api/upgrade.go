@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // UpgradeRequest describes an upgrade of the cluster's agents.

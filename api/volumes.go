@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Values of VolumeView.Status.

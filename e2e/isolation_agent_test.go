@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/auth/trust"
 )
 
 // workerKey checks that root on a worker gains no server privileges from the node's key or from its agent's socket.

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/termtext"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Severity distinguishes errors from warnings.

@@ -23,7 +23,7 @@
 //     state/codec_pack_test.go. A job that omits the attribute must keep the zero value and its behavior.
 //  2. Add a row to fields.txt, or change the status of the existing row to works. The JSON name is the name of the
 //     field.
-//  3. Require an unreleased feature level (internal/feature/doc.go) for jobs that set it. Each level has a method like
+//  3. Require an unreleased feature level (state/feature/doc.go) for jobs that set it. Each level has a method like
 //     Job.needsLevel5 in state/store_level.go, which the info methods of RegisterJob and ApplyJobs call.
 //  4. Decide in state/job_compare.go what a change does to running allocations. Most fields of groups and tasks replace
 //     them, unless restartFieldsOf clears the field. List the field, its level and its effect in jobFields in
@@ -34,12 +34,12 @@
 //     runtime/spec.go, and handle it in runtime/containerd and runtime/exec. If it gives access to the host, restrict
 //     it in state/namespace_host_access.go.
 //  7. Add it to the job generator (e2e/model/soak/jobgen/doc.go). If Compose or Kubernetes has an equivalent, convert
-//     that in package compose or internal/convert/kubernetes.
+//     that in package compose or jobspecs/kubernetes.
 //  8. Add a story to testdata, describe the attribute in the manual, and run go test ./jobspecs -rewrite, which also
 //     generates the reference page.
 //
-// An option in a task's config block has no field or row. Add it to internal/task/taskconfig, whose tests generate its
-// reference page with -rewrite, or to internal/task/execconfig. The level and the filter apply to it too (see
+// An option in a task's config block has no field or row. Add it to jobspecs/taskconfig, whose tests generate its
+// reference page with -rewrite, or to jobspecs/taskconfig. The level and the filter apply to it too (see
 // Task.fileFeature in package state), but TestJobFields cannot check that.
 //
 // The row determines the HCL and JSON forms, conversion, units, range, allowed values, the default (also for batch

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 
-	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
 )
 
@@ -165,7 +165,7 @@ func (ev *evaluator) allowPlaceholder(expr hclsyntax.Expression, t hcl.Traversal
 	runtime := runtimeRoots.MatchString(root)
 	near := ""
 	if !runtime && (len(t) > 1 || use == usedBare) {
-		near = nearest.Name(root, rootNames(ctx))
+		near = wording.Nearest(root, rootNames(ctx))
 	}
 	asText := use == usedInTemplate || use == usedBare && ev.freeText && (near == "" || len(t) == 1)
 	switch {

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/task/templates"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/task/templates"
-	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // secretBytes is less than the size of the templates of any secret.
@@ -179,6 +179,6 @@ func (v RequiredVariable) Missing(lookup func(path string) (names []string, exis
 		}
 	}
 	return !exists, slices.DeleteFunc(slices.Clone(v.Items), func(item string) bool {
-		return slices.Contains(names, item) || slices.Contains(names, item+varitem.BinarySuffix)
+		return slices.Contains(names, item) || slices.Contains(names, item+varref.BinarySuffix)
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // kubernetes maps Kubernetes field names to their equivalents in a job file.
@@ -15,7 +15,7 @@ var kubernetes = map[string]string{
 
 // didYouMean returns a suggestion to append to a message about an unknown name, or "".
 func didYouMean(unknown string, names []string) string {
-	if n := nearest.Name(unknown, names); n != "" {
+	if n := wording.Nearest(unknown, names); n != "" {
 		return fmt.Sprintf("; did you mean %q?", n)
 	}
 	return ""
@@ -40,7 +40,7 @@ func (s *schema) hint(unknown string) string {
 	group := job.blocks["group"]
 	task := group.blocks["task"]
 	for _, home := range []*schema{task, group, job, task.blocks["resources"], group.blocks["network"]} {
-		switch n := nearest.Name(unknown, home.names); {
+		switch n := wording.Nearest(unknown, home.names); {
 		case n == unknown:
 			return fmt.Sprintf("; it belongs in %s", home.Name())
 		case n != "":

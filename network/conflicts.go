@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 // lockMachine ensures that this is the only pod network on the machine, because two agents would undo each other's

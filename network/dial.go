@@ -9,7 +9,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 )
 
 // DialFrom opens a TCP connection from the network namespace at path. A host name is resolved by the node, to an IPv4
@@ -30,7 +30,7 @@ func DialFrom(ctx context.Context, path, addr string) (conn net.Conn, err error)
 	defer ns.Close()
 
 	var socket int
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		if err = netns.Set(ns); err == nil {
 			socket, err = syscall.Socket(syscall.AF_INET,
 				syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)

@@ -11,14 +11,14 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 )
 
 func TestDialFromOtherNamespace(t *testing.T) {
 	var ns netns.NsHandle
 	var l net.Listener
 	var err error
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		if ns, err = netns.New(); err == nil {
 			err = netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}})
 		}

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/loss"
 	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/netview"
 )
 
 // verdict is what to do about an open connection.
@@ -29,7 +29,7 @@ type targets struct {
 	self   int
 	at     time.Time // of the sweep
 	cached bool      // the table may be older than the connections
-	loss   loss.View
+	loss   netview.Loss
 	hosts  map[netip.Addr]int // the numbers of this site's nodes
 	boots  map[int]uint32     // Endpoint.Boot by node
 	listed map[netip.AddrPort]*state.Endpoint
@@ -55,7 +55,7 @@ func endpointAddr(t *state.NetTable, e state.Endpoint) netip.AddrPort {
 }
 
 func newTargets(t *state.NetTable, self int) *targets {
-	all := &targets{table: t, self: self, at: time.Now(), loss: loss.In(t), hosts: map[netip.Addr]int{},
+	all := &targets{table: t, self: self, at: time.Now(), loss: netview.LossIn(t), hosts: map[netip.Addr]int{},
 		listed: map[netip.AddrPort]*state.Endpoint{}, former: map[netip.AddrPort]formerEndpoint{},
 		boots: map[int]uint32{}}
 	for _, n := range t.Nodes {

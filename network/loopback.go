@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/network/nft"
 )
 
@@ -139,7 +139,7 @@ func (n *Network) loopbackRules(p Pod) ([]nft.Rule, error) {
 
 // withPodRules calls f inside a pod's namespace, with a connection to its nftables.
 func withPodRules(ns netns.NsHandle, f func(*nft.Conn) error) (err error) {
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		if err = netns.Set(ns); err != nil {
 			return
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/network/halfopen"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/network/nft"
@@ -50,7 +49,7 @@ func newOutage(t *testing.T) *outage {
 	o.echo(o.far.ns, ":22")
 	o.near.dial = func(ctx context.Context, addr string) (c net.Conn, err error) {
 		o.near.in(t, func() error {
-			c, err = halfopen.Dial(ctx, addr)
+			c, err = DialHalfOpen(ctx, addr)
 			return nil
 		})
 		return c, err

@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 )
 
 // pin creates a network namespace and bind-mounts it at path, so that it exists without a process. It does nothing if a
@@ -26,7 +26,7 @@ func pin(path string) error {
 		return err
 	}
 	var err error
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return
 		}

@@ -19,11 +19,10 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/network/halfopen"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 // Config configures the pod network of a node.
@@ -124,7 +123,7 @@ type Network struct {
 func Open(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, table: cmp.Or(cfg.Table, &state.NetTable{Range: cfg.Range}), pods: map[string]Pod{},
 		loopbacks: map[string]loopbackAttempt{}, changed: make(chan struct{}, 1), hostPorts: hostPorts{}}
-	n.dial, n.suspects = halfopen.Dial, map[netip.AddrPort]*suspect{}
+	n.dial, n.suspects = DialHalfOpen, map[netip.AddrPort]*suspect{}
 	n.table = n.table.SeenFrom(cfg.Number)
 	n.cfg.policy = policyOf(n.table, cfg.Number)
 	for _, p := range cfg.Pods {

@@ -18,7 +18,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/state"
 )
 
@@ -335,7 +335,7 @@ type zeros struct{}
 func (zeros) Read(b []byte) (int, error) { return len(b), nil }
 
 func listenIn(path, addr string) (l net.Listener, err error) {
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(path); err == nil {
 			defer ns.Close()

@@ -13,7 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )
@@ -62,7 +62,7 @@ func open(t *testing.T, cfg Config) *Network {
 func inNetns(t testing.TB, path string, fn func() error) {
 	t.Helper()
 	var err error
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(path); err == nil {
 			defer ns.Close()

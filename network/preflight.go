@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,7 +17,7 @@ var ErrKernel = errors.New("install the kernel modules vxlan and nf_tables, and 
 // Trouble is a preflight check. It returns an error if this machine cannot give allocations their own IP addresses. It
 // tries each kernel feature in a temporary network namespace.
 func Trouble() (err error) {
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			err = fmt.Errorf("create a network namespace: %w", err)
 			return

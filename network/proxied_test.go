@@ -16,9 +16,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
 

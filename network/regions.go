@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )
@@ -28,12 +27,12 @@ func (r regionRules) byChain(c Config) map[string][]nft.Rule {
 
 	if r.failover {
 		edge := netip.MustParseAddr(state.ResolverAddr)
-		toEdge := nft.Join(nft.In(nft.Destination, netip.PrefixFrom(edge, 32)), tcp, nft.To(ports.Gateway))
-		fromEdge := nft.Join(nft.In(nft.Source, netip.PrefixFrom(edge, 32)), tcp, nft.SourcePort(ports.Gateway))
+		toEdge := nft.Join(nft.In(nft.Destination, netip.PrefixFrom(edge, 32)), tcp, nft.To(state.DefaultGatewayPort))
+		fromEdge := nft.Join(nft.In(nft.Source, netip.PrefixFrom(edge, 32)), tcp, nft.SourcePort(state.DefaultGatewayPort))
 		failsOver := nft.Join(tcp, nft.KnownPort(setFailover, nft.Destination), nft.NotTo(setHostTCP))
 		fromPod := nft.Join(failsOver, nft.In(nft.Source, state.PodPrefix(c.Range, c.Number)))
 		toIngressPort := nft.Join(failsOver, nft.NotIn(nft.Destination, c.Range))
-		tunnel := nft.LeadTo(netip.AddrPortFrom(edge, ports.Gateway))
+		tunnel := nft.LeadTo(netip.AddrPortFrom(edge, state.DefaultGatewayPort))
 
 		// Unlike DNS at the same address, these connections need conntrack.
 		rules["arrive"] = []nft.Rule{nft.Join(toEdge, nft.Return)}
@@ -52,7 +51,7 @@ func (r regionRules) byChain(c Config) map[string][]nft.Rule {
 	}
 
 	if r.gateway {
-		rules["receive"] = append(rules["receive"], nft.Join(tcp, nft.To(ports.Gateway), nft.Mark(passMark)))
+		rules["receive"] = append(rules["receive"], nft.Join(tcp, nft.To(state.DefaultGatewayPort), nft.Mark(passMark)))
 	}
 	return rules
 }
@@ -106,8 +105,8 @@ func (d *desiredState) addFailover(cfg Config, table *state.NetTable, port state
 		return
 	}
 
-	if d.redirected[ports.Gateway] == nil {
-		d.redirected[ports.Gateway] = []netip.Addr{} // watches the port's listeners, for requireEdge
+	if d.redirected[state.DefaultGatewayPort] == nil {
+		d.redirected[state.DefaultGatewayPort] = []netip.Addr{} // watches the port's listeners, for requireEdge
 	}
 
 	d.sets[setFailover] = append(d.sets[setFailover], setKey(to.bytes()))
@@ -136,7 +135,7 @@ func (d *desiredState) addFailover(cfg Config, table *state.NetTable, port state
 // requireEdge removes the failovers unless the edge has its socket. Their connections would otherwise reach a host
 // process that has taken the port on all addresses.
 func (d *desiredState) requireEdge(listeners []listener) {
-	edge := listener{"tcp", netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), ports.Gateway)}
+	edge := listener{"tcp", netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), state.DefaultGatewayPort)}
 	if !slices.Contains(listeners, edge) {
 		delete(d.sets, setFailover)
 	}

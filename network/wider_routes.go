@@ -9,7 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/state/site"
 )
 
 // Providers and VPNs route all of 10.0.0.0/8, and use little of it. The pod network's routes are more specific, so both

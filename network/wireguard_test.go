@@ -16,7 +16,7 @@ import (
 	"golang.zx2c4.com/wireguard/ipc"
 	"golang.zx2c4.com/wireguard/tun"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 )
 
 // startUserspaceWireguard creates a WireGuard link in this process, because not every test machine has kernel support.
@@ -56,7 +56,7 @@ type netnsBind struct {
 
 // Open implements conn.Bind.
 func (b netnsBind) Open(port uint16) (read []conn.ReceiveFunc, at uint16, err error) {
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(b.ns); err != nil {
 			return

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/keylock"
-	"github.com/drover-io/drover/internal/logs/redact"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 // A sidecar can replace a path after the agent has checked it, and before the driver opens it.

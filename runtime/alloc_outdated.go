@@ -3,7 +3,7 @@ package runtime
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // outdatedReason is the reason for the restart of a task that was started with a former address of its node, or with

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // orphanKillTimeout is the kill timeout of a task whose specification is unknown.

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/task/sources"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/sources"
 )
 
 // DownloadUser is the UID (nobody) that downloads artifacts when the agent runs as root.

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/drover-io/drover/internal/task/cpulist"
+	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 )
 
@@ -33,10 +33,10 @@ func (c *Cpusets) Cores() []int { return c.sets.Cores }
 func (c *Cpusets) Pin(path string, cores []int) error { return c.sets.Pin(path, cores) }
 
 // FormatCores formats cores in the kernel's list format, such as "0-2,5".
-func FormatCores(cores []int) string { return cpulist.Format(cores) }
+func FormatCores(cores []int) string { return values.FormatCPUList(cores) }
 
 // ParseCores parses the kernel's list format, such as "0-2,5". The result is sorted and has no duplicates.
-func ParseCores(text string) ([]int, error) { return cpulist.Parse(text) }
+func ParseCores(text string) ([]int, error) { return values.ParseCPUList(text) }
 
 // CPUWeight converts CPU shares (1024 per core) to a cgroup v2 "cpu.weight" (100 per core). Unlike the formulas of the
 // OCI runtimes, which also differ between versions, it preserves the ratios between the reservations of jobs.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // ExecCheck runs a script check's command in a task until it exits or ctx is canceled, and returns the exit code. Both

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/runtime/internal/listeners"
+	"github.com/drover-io/drover/runtime/internal/host"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 const (
@@ -43,7 +43,7 @@ type diagnosingProbe struct {
 
 	refusedSince time.Time // zero unless the last probe was refused
 	listedAt     time.Time
-	tasks        []listeners.Task // nil if unknown
+	tasks        []host.Listeners // nil if unknown
 }
 
 func (a *alloc) newProbe(rec *record, def state.GroupCheck) *diagnosingProbe {
@@ -72,7 +72,7 @@ func (p *diagnosingProbe) run(ctx context.Context) (status, output string, d dia
 	case p.refusedSince.IsZero():
 		p.refusedSince, p.listedAt = time.Now(), time.Now()
 	case p.tasks != nil:
-		d.cause, d.text = listeners.Explain(*target, p.tasks, p.a.record().checkedPorts())
+		d.cause, d.text = host.ExplainRefusal(*target, p.tasks, p.a.record().checkedPorts())
 	}
 
 	if d.cause != "" {
@@ -90,7 +90,7 @@ type portExposer interface {
 }
 
 // listeners returns where a task listens, or all running tasks if name is empty. It returns nil if that is unknown.
-func (a *alloc) listeners(ctx context.Context, name string) (tasks []listeners.Task) {
+func (a *alloc) listeners(ctx context.Context, name string) (tasks []host.Listeners) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 
@@ -105,10 +105,10 @@ func (a *alloc) listeners(ctx context.Context, name string) (tasks []listeners.T
 			return nil
 		}
 
-		found := listeners.Task{Main: t.Hook() == ""}
+		found := host.Listeners{Main: t.Hook() == ""}
 		pids, err := driver.Processes(ctx, TaskID{AllocID: a.id, Task: t.Name})
 		if err == nil {
-			found.Addrs, err = listeners.Of(pids)
+			found.Addrs, err = host.ListenersOf(pids)
 		}
 		if images, ok := driver.(portExposer); ok && err == nil {
 			found.Exposed, err = images.ExposedPorts(ctx, TaskID{AllocID: a.id, Task: t.Name})

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/failfast"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/failfast"
 )
 
 // maxImageCheckTime limits the durations of a HEALTHCHECK like those of a probe.

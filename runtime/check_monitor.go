@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/checkstatus"
+	"github.com/drover-io/drover/runtime/checks"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // maxResumeDelay limits resumeDelay for checks with long intervals.
@@ -48,7 +48,7 @@ type activeCheck struct {
 	run       runID
 	restarts  int // voluntary restarts before that run
 	startedAt time.Time
-	tracker   *checkstatus.Tracker
+	tracker   *checks.Tracker
 	probe     *diagnosingProbe
 	next      time.Time          // when the next probe is due
 	cancel    context.CancelFunc // cancels the probe in flight; nil if there is none
@@ -126,7 +126,7 @@ func (m *checkMonitor) reconfigure(rec *record) {
 }
 
 func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
-	c := &activeCheck{GroupCheck: def, run: run, startedAt: time.Now(), tracker: checkstatus.New(def.ServiceCheck)}
+	c := &activeCheck{GroupCheck: def, run: run, startedAt: time.Now(), tracker: checks.NewTracker(def.ServiceCheck)}
 	c.tracker.SetGroup(rec.group())
 	c.tracker.SetProbe(def.Probe)
 	c.restarts = rec.voluntaryRestarts(def.Task)
@@ -296,7 +296,7 @@ func (m *checkMonitor) confirmedSince(since time.Time) bool {
 		case c.OnUpdate == state.OnUpdateIgnore, c.absent:
 		case c.last.started.Before(since):
 			c.next, confirmed = time.Time{}, false
-		case !checkstatus.Acceptable(c.ServiceCheck, c.last.status):
+		case !checks.Acceptable(c.ServiceCheck, c.last.status):
 			confirmed = false
 		}
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/checkstatus"
+	"github.com/drover-io/drover/runtime/checks"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // runID identifies one run of the task, or the tasks, that a check probes.
@@ -26,7 +26,7 @@ type checkResult struct {
 	Restarts   int  `json:",omitempty"` // voluntary restarts of the checked tasks before that run
 	Restarting bool `json:",omitempty"` // see state.CheckState
 
-	Cause cause.Code `json:",omitempty"` // see checkstatus.Tracker.Cause
+	Cause cause.Code `json:",omitempty"` // see checks.Tracker.Cause
 }
 
 // voluntaryRestarts returns the number of voluntary restarts of a task, or of all tasks if name is empty.
@@ -137,7 +137,7 @@ func (r *record) failingCheck(boot, task string) string {
 			result.Status = state.CheckPending
 		}
 		counts := task == "" || c.Task == task && !c.IsProbe(state.ProbeReadiness)
-		if counts && !checkstatus.Acceptable(c.ServiceCheck, result.Status) {
+		if counts && !checks.Acceptable(c.ServiceCheck, result.Status) {
 			return describeCheck(c.Name, result.Status, firstLine(result.Output))
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // corePins tracks the cores that each task was last pinned to.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/state"
 )
 

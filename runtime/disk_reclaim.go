@@ -12,12 +12,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/host/diskspace"
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/runtime/internal/safefs"
+	"github.com/drover-io/drover/runtime/tasklog"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 const (

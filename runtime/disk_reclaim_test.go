@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/task/taskenv"
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
 )
 
@@ -122,7 +122,7 @@ func addPrefixed(env, builtin map[string]string) {
 
 // builtin returns the variables that every task gets, without prefixes.
 func (in envInput) builtin() (map[string]string, error) {
-	task := taskenv.Task{
+	task := taskconfig.Env{
 		Job: in.job, Group: in.group, Task: in.task, Alloc: in.alloc, Node: in.node, Cgroup: in.spec.Cgroup,
 		AllocDir: in.spec.Dirs.Alloc, TaskDir: in.spec.Dirs.Local, SecretsDir: in.spec.Dirs.Secrets,
 		Address: in.spec.Address,

@@ -11,9 +11,9 @@ import (
 	"github.com/moby/sys/signal"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Types of task events, as they are shown to users.

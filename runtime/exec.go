@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/state"
 )
 
@@ -209,4 +209,4 @@ func (a *alloc) runningTasks() []string {
 // KillMarked kills all visible processes that have an environment entry starting with mark, and waits until none
 // remain. It also finds processes that have detached from their parent, session or terminal. It misses only those that
 // overwrite their own environment.
-func KillMarked(ctx context.Context, mark string) error { return proctree.KillMarked(ctx, mark) }
+func KillMarked(ctx context.Context, mark string) error { return proc.KillMarked(ctx, mark) }

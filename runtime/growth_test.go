@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
-	"github.com/drover-io/drover/internal/host/mountsafe"
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/internal/mountsafe"
+	"github.com/drover-io/drover/jobspecs/templates"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )

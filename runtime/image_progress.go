@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/failfast"
 )
 
 // No deadline of a deployment runs while an image download advances, and each starts again when it ends or stalls. The

@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/api/imageshare"
 	"github.com/drover-io/drover/state"
 )
 

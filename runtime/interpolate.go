@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/ingress/certnames"
-	"github.com/drover-io/drover/internal/nearest"
-	"github.com/drover-io/drover/internal/task/templates"
-	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // expression matches ${name}, ${root.name} and ${root["name"]}. A doubled dollar sign escapes an expression. Other
@@ -54,7 +54,7 @@ func newScope(node *state.Node, env map[string]string) scope {
 	for k, v := range node.Attributes {
 		s["attr."+k] = v
 	}
-	delete(s, "attr."+certnames.Attribute) // it names the hosts of other namespaces
+	delete(s, "attr."+nodeattr.Certificates) // it names the hosts of other namespaces
 	for k, v := range node.Meta {
 		s["meta."+k] = v
 	}
@@ -214,7 +214,7 @@ func (x *expansion) secret(m, name string, escaped bool) (string, error) {
 	if v, ok := x.scope["env."+name]; ok {
 		return v, nil
 	}
-	if _, binary := x.scope["env."+name+varitem.BinarySuffix]; binary {
+	if _, binary := x.scope["env."+name+varref.BinarySuffix]; binary {
 		return m, fmt.Errorf("${%s}: %w: %w", name, templates.ErrBinary, ErrNotRetryable)
 	}
 	if x.scope[block] == templates.SecretOptional {
@@ -243,7 +243,7 @@ func (s scope) lookup(name string) (string, bool) {
 }
 
 func (s scope) unresolved(name string) error {
-	if near := nearest.Name(name, slices.Sorted(maps.Keys(s))); near != "" {
+	if near := wording.Nearest(name, slices.Sorted(maps.Keys(s))); near != "" {
 		return fmt.Errorf("${%s} is not defined on this node, did you mean ${%s}: %w", name, near, ErrNotRetryable)
 	}
 	return fmt.Errorf("${%s} is not defined on this node: %w", name, ErrNotRetryable)

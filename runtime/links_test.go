@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/testing/linkswap"
-	"github.com/drover-io/drover/runtime/internal/taskapi"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,7 +35,7 @@ func TestTaskFilesFollowNoLinks(t *testing.T) {
 				chownDownloaded(dir, "alloc/data", 7, 7))
 		},
 		"socket": func(dir string) error {
-			socket, err := taskapi.NewListener().Open(dir, rel, "web", "default")
+			socket, err := NewTaskAPIListener().Open(dir, rel, "web", "default")
 			socket.Close()
 			return err
 		},

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime/internal/logindex"
 	"github.com/drover-io/drover/runtime/internal/safefs"
+	"github.com/drover-io/drover/runtime/tasklog"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/internal/truncation"
+	"github.com/drover-io/drover/runtime/internal/logindex"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 // readLines reads the log of task a to its end.
@@ -281,7 +281,7 @@ func TestTruncationOfUnseenOutputLeavesAGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer probe.Close()
-	if truncation.Set(probe) == 0 {
+	if logindex.SetSentinel(probe) == 0 {
 		t.Skip("the file system does not report extents")
 	}
 

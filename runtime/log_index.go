@@ -14,10 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/runtime/internal/filewatch"
 	"github.com/drover-io/drover/runtime/internal/logindex"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 const (
@@ -52,7 +51,7 @@ type taskLog struct {
 	verified   [2]logindex.File // the last samples that detectOverwrite has checked
 	verifiedAt [2]time.Time
 
-	watch     *filewatch.Watch // replaces the samples while the log is not active
+	watch     *fileWatch // replaces the samples while the log is not active
 	watchedAt time.Time
 }
 
@@ -147,7 +146,7 @@ func (r *Runner) sampleLogsLoop(ctx context.Context) {
 
 // pollLogs polls the logs that may have changed. It returns the active ones, the time until the next call, and whether
 // the watcher covers all logs that can still grow.
-func (r *Runner) pollLogs(watcher *filewatch.Watcher) (active []*taskLog, interval time.Duration, allWatched bool) {
+func (r *Runner) pollLogs(watcher *fileWatcher) (active []*taskLog, interval time.Duration, allWatched bool) {
 	interval, allWatched = r.cfg.TrimEvery, true
 	watcher.Poll()
 	r.eachLog(func(rec *record, _ string, l *taskLog) {
@@ -166,11 +165,11 @@ func (r *Runner) pollLogs(watcher *filewatch.Watcher) (active []*taskLog, interv
 }
 
 // openLogWatcher returns nil if the logs cannot be watched, in which case all of them are sampled.
-func (r *Runner) openLogWatcher() *filewatch.Watcher {
+func (r *Runner) openLogWatcher() *fileWatcher {
 	if !r.cfg.WatchLogs {
 		return nil
 	}
-	w, err := filewatch.Open()
+	w, err := openFileWatcher()
 	if err != nil {
 		r.log.Info("polling task logs, which uses more CPU; check fs.inotify.max_user_instances", "reason", err)
 	}
@@ -179,7 +178,7 @@ func (r *Runner) openLogWatcher() *filewatch.Watcher {
 
 // watched reports whether the log needs no poll, because its files have not changed since the last one. It starts to
 // watch a log that is no longer active.
-func (l *taskLog) watched(w *filewatch.Watcher) bool {
+func (l *taskLog) watched(w *fileWatcher) bool {
 	if w == nil || !l.mu.TryLock() {
 		return false
 	}

@@ -9,10 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime/internal/logindex"
 	"github.com/drover-io/drover/runtime/internal/safefs"
-	"github.com/drover-io/drover/runtime/internal/truncation"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 const (
@@ -70,10 +69,10 @@ func (l *taskLog) onlyTimeChanged(s tasklog.Stream, file logindex.File) bool {
 // setSentinel makes the next truncation of a file detectable. If that fails, detectOverwrite compares only the file's
 // times and content.
 func (l *taskLog) setSentinel(s tasklog.Stream) {
-	var sentinel truncation.Sentinel
+	var sentinel logindex.Sentinel
 	if f, err := safefs.Open(l.dir, l.rel[s], unix.O_WRONLY, 0); err == nil {
 		defer f.Close()
-		sentinel = truncation.Set(f)
+		sentinel = logindex.SetSentinel(f)
 	}
 	l.index.SetSentinel(s, sentinel)
 }

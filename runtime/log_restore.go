@@ -16,10 +16,9 @@ import (
 
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/logs/logcopy"
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/runtime/internal/logindex"
 	"github.com/drover-io/drover/runtime/internal/safefs"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 func (r *Runner) logServerPath() string { return filepath.Join(r.cfg.Dir, "log-server.json") }
@@ -93,7 +92,7 @@ func (r *Runner) RestoreLog(serverID, allocID, task string, encoded []byte) erro
 	defer l.mu.Unlock()
 
 	if crash := l.index.UncheckedCrash(serverID); crash != nil {
-		lost := slices.DeleteFunc(slices.Collect(logcopy.Decode(encoded)), func(line logcopy.Line) bool {
+		lost := slices.DeleteFunc(slices.Collect(tasklog.DecodeCopy(encoded)), func(line tasklog.CopiedLine) bool {
 			return line.End <= crash.End[line.Stream] || line.Time <= crash.After
 		})
 		if err := l.restoreDurably(crash, lost); err != nil {
@@ -106,7 +105,7 @@ func (r *Runner) RestoreLog(serverID, allocID, task string, encoded []byte) erro
 }
 
 // restoreDurably appends lines to the log and syncs it.
-func (l *taskLog) restoreDurably(crash *logindex.Crash, lines []logcopy.Line) (err error) {
+func (l *taskLog) restoreDurably(crash *logindex.Crash, lines []tasklog.CopiedLine) (err error) {
 	if len(lines) == 0 {
 		return nil
 	}
@@ -122,7 +121,7 @@ func (l *taskLog) restoreDurably(crash *logindex.Crash, lines []logcopy.Line) (e
 }
 
 // restore appends lines to the files. A note precedes those that do not continue what is already there.
-func (l *taskLog) restore(files [2]*os.File, crash *logindex.Crash, lines []logcopy.Line) error {
+func (l *taskLog) restore(files [2]*os.File, crash *logindex.Crash, lines []tasklog.CopiedLine) error {
 	l.sampleLocked()
 	sizes, survived := l.index.Sizes(), crash.End
 

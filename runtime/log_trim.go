@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/internal/safefs"
+	"github.com/drover-io/drover/runtime/tasklog"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // minTrimPause is the shortest interval between log trims, even under heavy output.

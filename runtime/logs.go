@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/internal/safefs"
+	"github.com/drover-io/drover/runtime/tasklog"
 	"github.com/drover-io/drover/state"
 )
 

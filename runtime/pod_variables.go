@@ -5,10 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/task/templates"
-	"github.com/drover-io/drover/internal/task/varitem"
-	"github.com/drover-io/drover/internal/task/varref"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // readsPodVariable reports whether a template belongs to a secret block whose changes never reach a running pod.
@@ -50,7 +49,7 @@ func (r *renderer) missingPodItems(use *secretUse, text []byte, file string) (mi
 // hasItem reports whether the environment files have "secret.LABEL.ITEM", as text or as binary data.
 func hasItem(env map[string]string, name string) bool {
 	_, text := env[name]
-	_, binary := env[name+varitem.BinarySuffix]
+	_, binary := env[name+varref.BinarySuffix]
 	return text || binary
 }
 

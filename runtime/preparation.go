@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // A preparation counts as failed once a variable has been missing for missingGrace, or attempts have kept failing for

@@ -11,11 +11,11 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/logs/redact"
-	"github.com/drover-io/drover/internal/task/templates"
-	"github.com/drover-io/drover/internal/task/varitem"
+	"github.com/drover-io/drover/internal/redact"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // secretValues holds the values of all variables that an allocation has read, including old values that a task may
@@ -33,7 +33,7 @@ func (a *alloc) addSecrets(variables []templates.Variable) {
 	grown := false
 	for _, v := range variables {
 		values := slices.Collect(maps.Values(v.Items))
-		decoded, _ := varitem.Decode(v.Items) // a task gets no decoded value of a variable with an invalid item
+		decoded, _ := varref.DecodeItems(v.Items) // a task gets no decoded value of a variable with an invalid item
 		for key, value := range decoded {
 			if _, isText := v.Items[key]; !isText {
 				values = append(values, string(value))

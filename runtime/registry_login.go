@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 // ensureImage makes a task's image available. Without an auth block it uses the namespace's login, which reaches only

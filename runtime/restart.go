@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Every voluntary restart follows one procedure:

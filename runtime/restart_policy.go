@@ -6,7 +6,7 @@ import (
 	"hash/fnv"
 	"time"
 
-	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -72,7 +72,7 @@ func formatDuration(d time.Duration) string {
 	if d > time.Second {
 		d = d.Round(100 * time.Millisecond)
 	}
-	return sentence.Duration(d)
+	return wording.Duration(d)
 }
 
 // retryDelay returns the delay before retry n, counted from 0, of an operation that no restart policy governs. It

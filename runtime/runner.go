@@ -15,12 +15,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/jobspecs/templates"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
-	"github.com/drover-io/drover/runtime/internal/taskapi"
 	"github.com/drover-io/drover/state"
 )
 
@@ -188,7 +187,7 @@ type Runner struct {
 
 	shuttingDown atomic.Bool // see Shutdown
 
-	taskAPI   *taskapi.Listener // nil without Config.TaskAPI
+	taskAPI   *TaskAPIListener // nil without Config.TaskAPI
 	leases    *leaseHolder
 	pins      corePins
 	commands  limiter // user commands that are running inside tasks
@@ -222,7 +221,7 @@ func Open(cfg Config) (*Runner, error) {
 		r.values = r.node
 	}
 	if cfg.TaskAPI {
-		r.taskAPI = taskapi.NewListener()
+		r.taskAPI = NewTaskAPIListener()
 	}
 	if err := os.MkdirAll(r.allocsDir(), 0o711); err != nil {
 		return nil, fmt.Errorf("open runner: %w", err)

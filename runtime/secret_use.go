@@ -9,10 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/task/templates"
-	"github.com/drover-io/drover/internal/task/varitem"
-	"github.com/drover-io/drover/internal/task/varref"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // A job stores a secret block as templates: secrets/LABEL.json and secrets/.LABEL.env have all items of the variable,
@@ -106,7 +105,7 @@ func (u *secretUse) usedIn(text []byte, file string) map[string]string {
 	env, _ := readEnv(text, file) // a damaged file has no values
 	maps.DeleteFunc(env, func(name, _ string) bool {
 		return strings.HasPrefix(name, u.prefix()) &&
-			!slices.Contains(u.items, strings.TrimSuffix(name, varitem.BinarySuffix))
+			!slices.Contains(u.items, strings.TrimSuffix(name, varref.BinarySuffix))
 	})
 	return env
 }

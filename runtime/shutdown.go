@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // A node shutdown is a voluntary restart of every task whose last step, the start, is left to the next agent. The

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // The tasks of a singleton run only while the node holds a lease for their allocation, see state.LeaseKillAfter. A

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/network/netguard"
+	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,11 +9,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/task/templates"
-	"github.com/drover-io/drover/runtime/internal/taskapi"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // maxStartLag is how far a reported start time may lie after the exit time, because the driver learns of the start from
@@ -44,7 +43,7 @@ type task struct {
 
 	variables variableReader
 	services  serviceReader
-	socket    *taskapi.Socket // nil unless the task API is served
+	socket    *taskAPISocket // nil unless the task API is served
 }
 
 func newTask(ctx context.Context, a *alloc, name string, driver *inventory) *task {

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // pullEventDelay is how long an image pull must take before it gets an event.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // stop stops a running task that was killed, and records its exit.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
 )
 

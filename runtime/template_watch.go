@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // lowSpaceTidyInterval replaces Config.TidyEvery while the disk with the images is low on space.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/task/templates"
-	"github.com/drover-io/drover/internal/task/varref"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/varref"
 )
 
 const (
@@ -214,7 +214,7 @@ func (t *task) awaitGrant(index uint64, limit time.Duration) {
 }
 
 // Values provides the data that templates read in addition to their task's environment, files and variables. See
-// package internal/task/templates.
+// package jobspecs/templates.
 type Values interface {
 	// Read evaluates a function call in a template of an allocation, such as "env" with "attr.cpu.arch" or "meta.rack".
 	// It returns nil if the value does not exist, and ErrUnavailable if the caller should retry.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/host/netshare"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/netshare"
 )
 
 // VolumeUse is the use of one volume by one allocation. AllocID and Key identify it.

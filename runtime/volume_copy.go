@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/task/copyrecord"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
@@ -86,7 +86,7 @@ func (c *volumeCopier) file(name string) TaskFile {
 
 // update records the new digests last, so that the next call completes an interrupted one.
 func (c *volumeCopier) update(files map[string]TaskFile) error {
-	before, err := c.file(copyrecord.Name).read()
+	before, err := c.file(taskconfig.CopyRecordName).read()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -138,7 +138,7 @@ func (c *volumeCopier) markPending(files map[string]TaskFile, gone []string) err
 		if err != nil {
 			return fmt.Errorf("copy %s: %w", name, err)
 		}
-		if digest := copyrecord.Digest(text); digest != c.digests[name] {
+		if digest := taskconfig.CopyDigest(text); digest != c.digests[name] {
 			c.digests[name] = pendingMark + cmp.Or(c.lastDigest(name), digest)
 		}
 	}
@@ -156,13 +156,13 @@ func (c *volumeCopier) save() error {
 		return err
 	}
 	c.saved = text
-	return writeSynced(c.file(copyrecord.Name), text, 0o644)
+	return writeSynced(c.file(taskconfig.CopyRecordName), text, 0o644)
 }
 
 // remove deletes a file whose template is gone, unless a task has changed it.
 func (c *volumeCopier) remove(name string) error {
 	defer delete(c.digests, name)
-	if text, err := c.file(name).read(); err == nil && copyrecord.Digest(text) == c.lastDigest(name) {
+	if text, err := c.file(name).read(); err == nil && taskconfig.CopyDigest(text) == c.lastDigest(name) {
 		return unlinkBelow(c.root, name, 0)
 	}
 	return nil
@@ -179,7 +179,7 @@ func (c *volumeCopier) copy(name string, from TaskFile) error {
 	current, err := to.read()
 	existing := to.regularMode()
 	missing, last := errors.Is(err, fs.ErrNotExist), c.digests[name]
-	c.digests[name] = copyrecord.Digest(text)
+	c.digests[name] = taskconfig.CopyDigest(text)
 
 	switch {
 	case missing && name == c.mounted: // the task cannot start without it
@@ -188,7 +188,7 @@ func (c *volumeCopier) copy(name string, from TaskFile) error {
 	case !c.tracked && existing != 0:
 		c.adopted = append(c.adopted, name)
 		return nil
-	case !missing && copyrecord.Digest(current) != strings.TrimPrefix(last, pendingMark):
+	case !missing && taskconfig.CopyDigest(current) != strings.TrimPrefix(last, pendingMark):
 		if err := c.keep(name); err != nil {
 			return err
 		}
@@ -242,7 +242,7 @@ func (c *volumeCopier) keep(name string) error {
 // has mounted the file would otherwise go on writing to a deleted one.
 func writeSynced(f TaskFile, text []byte, mode uint32) error {
 	write := f.overwrite
-	if f.Path == copyrecord.Name || f.UID >= 0 || f.GID >= 0 {
+	if f.Path == taskconfig.CopyRecordName || f.UID >= 0 || f.GID >= 0 {
 		write = f.write
 	}
 	if err := write(text, mode); err != nil {

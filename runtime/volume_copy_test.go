@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/drover-io/drover/internal/task/copyrecord"
 	"github.com/drover-io/drover/internal/testing/linkswap"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 // renderedFiles writes templates' files, given as pairs of a name and a text.
@@ -66,7 +66,7 @@ func TestCopiedFilesKeepWritesUntilTheirTemplateChanges(t *testing.T) {
 
 func TestCopyIntoVolumeFollowsNoLinks(t *testing.T) {
 	files := renderedFiles(t, "conf/app", "new")
-	for _, swapped := range []string{"conf/app", copyrecord.Name} {
+	for _, swapped := range []string{"conf/app", taskconfig.CopyRecordName} {
 		linkswap.Run(t, "volume", swapped, func(dir string) error {
 			c := volumeCopier{root: filepath.Join(dir, "volume"), mounted: "conf"}
 			if err := giveVolumeFile(c.file("conf/app"), os.Getuid(), os.Getgid()); err != nil {

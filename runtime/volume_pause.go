@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/fsfreeze"
+	"github.com/drover-io/drover/internal/fsfreeze"
 	"github.com/drover-io/drover/internal/pause"
 )
 

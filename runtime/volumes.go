@@ -10,7 +10,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -95,7 +95,7 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 		}
 		if !exists && a.preparation == nil {
 			return nil, fmt.Errorf("volume %q is no longer on this node: see %s, or host_volume in the agent's "+
-				"configuration", name, suggest.Inline("volume status", rec.Job.Namespace, name))
+				"configuration", name, wording.InlineCommand("volume status", rec.Job.Namespace, name))
 		}
 		out = append(out, VolumeMount{
 			Name: name, Source: volume.Path, Destination: m.Destination, SubPath: m.SubPath, ForImage: m.ForImage(),

@@ -1,36 +1,37 @@
 package sched
 
 import (
-	"github.com/drover-io/drover/sched/internal/certificates"
+	"github.com/drover-io/drover/ingress/certplan"
+	"github.com/drover-io/drover/network/sites"
+	"github.com/drover-io/drover/nodes/nodeloss"
 	"github.com/drover-io/drover/sched/internal/garbage"
-	"github.com/drover-io/drover/sched/internal/nodeloss"
-	"github.com/drover-io/drover/sched/internal/periodic"
-	"github.com/drover-io/drover/sched/internal/relays"
 	"github.com/drover-io/drover/sched/internal/variables"
 	"github.com/drover-io/drover/state"
 )
 
 // Relays returns the relays that the cluster should have. settled means that the nodes have had time to probe the paths
 // through the current ones.
-func Relays(snap *state.Snapshot, settled bool) []state.Relay { return relays.Decide(snap, settled) }
+func Relays(snap *state.Snapshot, settled bool) []state.Relay {
+	return sites.ChooseRelays(snap, settled)
+}
 
 // CertificateOptions holds the leader's ACME settings.
-type CertificateOptions certificates.Options
+type CertificateOptions certplan.Options
 
 // UsesDNS reports whether a name is validated with a DNS-01 challenge.
-func (o CertificateOptions) UsesDNS(name string) bool { return certificates.Options(o).UsesDNS(name) }
+func (o CertificateOptions) UsesDNS(name string) bool { return certplan.Options(o).UsesDNS(name) }
 
 // Wishes returns the command that updates the set of hosts that need certificates to match the routes in table. It
 // includes wildcards, and omits the hosts that they cover. left is the number of hosts omitted because of a limit.
 func (o CertificateOptions) Wishes(
 	snap *state.Snapshot, table *state.NetTable, date int64,
 ) (cmd state.WantCertificates, left int) {
-	return certificates.Options(o).Wishes(snap, table, date)
+	return certplan.Options(o).Wishes(snap, table, date)
 }
 
 // Warnings returns a warning for each name of a job that gets no certificate although the job requests one.
 func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) []string {
-	return certificates.Options(o).Warnings(snap, job)
+	return certplan.Options(o).Warnings(snap, job)
 }
 
 // DueCertificates returns the hosts whose certificates should be ordered now. The namespaces with the fewest recent
@@ -38,7 +39,7 @@ func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) []str
 // failures. A certificate from a CA other than directory is replaced, because users often start with a staging CA that
 // browsers do not trust.
 func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts []string) {
-	return certificates.Due(snap, directory, date)
+	return certplan.Due(snap, directory, date)
 }
 
 // Evidence is the liveness of a node as determined from its lease and from probes.
@@ -106,19 +107,6 @@ func (g Guard) View() (v GuardView) {
 		v.Pools = append(v.Pools, PoolGuardView(p))
 	}
 	return v
-}
-
-// Calendar caches the next launch time of each periodic job between calls. With the zero Calendar, LaunchesExcept
-// scans all jobs and returns the same result.
-type Calendar periodic.Calendar
-
-// LaunchesExcept returns the commands that start the periodic jobs that are due at the date that the leader has
-// accepted. If several launches were missed, only the latest is started. The jobs of paused namespaces stay due. wake
-// is the cluster time at which to call it again, or 0 for never.
-func (c *Calendar) LaunchesExcept(
-	snap *state.Snapshot, now, date int64, paused func(namespace string) bool,
-) (cmds []state.Command, wake int64) {
-	return (*periodic.Calendar)(c).Launches(snap, now, date, paused)
 }
 
 // VariableCursor holds the state that RenewVariables keeps between calls. It is a cache: with the zero value,

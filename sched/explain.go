@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // filterResults holds the result of running every filter on every node.

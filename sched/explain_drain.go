@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -93,7 +93,7 @@ func (d *drainPlanner) move(a *state.Alloc, out *state.DrainStep) {
 	results.reasons[s.fleet.position(a.NodeID)] = nil // ignore the draining node
 	if closest := results.closestFit(s.spec); closest >= 0 {
 		out.Why = fmt.Sprintf("Closest fit: %s. %s", results.candidates[closest].node.Name,
-			sentence.From(strings.Join(results.describeNode(s.spec, closest), "; ")))
+			wording.Sentence(strings.Join(results.describeNode(s.spec, closest), "; ")))
 	} else {
 		out.Why = "The cluster has no other node."
 	}

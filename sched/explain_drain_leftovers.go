@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -39,7 +39,7 @@ func (d *drainPlanner) addLeftovers(plan *state.DrainPlan, n *state.Node, drain 
 // set for a directory that the drain converts.
 func volumeLeftover(v *state.Volume, n *state.Node, obstacles map[string]string,
 	follows bool) (left state.DrainLeftover, stays bool) {
-	command := func(verb string) string { return suggest.Command("volume "+verb, v.Namespace, v.Name) }
+	command := func(verb string) string { return wording.Command("volume "+verb, v.Namespace, v.Name) }
 	left = state.DrainLeftover{Kind: state.LeftVolume, Namespace: v.Namespace, Name: v.Name}
 	obstacle, isStuck := obstacles[v.Key()]
 
@@ -60,7 +60,7 @@ func volumeLeftover(v *state.Volume, n *state.Node, obstacles map[string]string,
 		left.Remedy = "Resolve that and drain the node again, or delete the volume: " + command("delete")
 	default:
 		left.Why = "It has not moved yet."
-		left.Remedy = "Drain the node again: " + suggest.Command("node drain", "", n.Name)
+		left.Remedy = "Drain the node again: " + wording.Command("node drain", "", n.Name)
 		return left, false
 	}
 	return left, true
@@ -78,7 +78,7 @@ func (d *drainPlanner) localVolumes(n *state.Node, except []string) (all []state
 		isCovered := slices.Contains(except, o.Key) || (v != nil && (v.Deleted || v.NodeID == n.ID))
 		if slices.Contains(o.Nodes, n.ID) && !isCovered {
 			add(o, "It is a named volume, which a drain moves only if it is small and no other node has it.",
-				"Convert it, and drain the node again: "+suggest.Command("volume convert", o.Namespaces()[0], o.Name))
+				"Convert it, and drain the node again: "+wording.Command("volume convert", o.Namespaces()[0], o.Name))
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(n.HostVolumes)) {
@@ -126,7 +126,7 @@ func (d *drainPlanner) servicesDown(plan *state.DrainPlan, n *state.Node, drain 
 			all = append(all, state.DrainLeftover{
 				Kind: state.LeftService, Namespace: k.Namespace, Name: k.ID, TaskGroup: k.name, Why: why,
 				Remedy: "Make room for it and its volumes on another node, or let it run on this one: " +
-					suggest.Command("node drain --disable", "", n.Name),
+					wording.Command("node drain --disable", "", n.Name),
 			})
 		}
 	}

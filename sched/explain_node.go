@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/order"
 )
 
 // Limits on the work of ExplainNode.

@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/drover-io/drover/internal/task/imagevolume"
-	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/imagevolume"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 // A dry run shows the first step of a deployment. Whether all services of a Compose project run at its end also depends

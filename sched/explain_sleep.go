@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -52,7 +52,7 @@ func (s *search) strandedReason() string {
 		return "The cluster has no nodes."
 	}
 	return fmt.Sprintf("Closest fit: %s. %s", results.candidates[closest].node.Name,
-		sentence.From(strings.Join(results.describeNode(s.spec, closest), "; ")))
+		wording.Sentence(strings.Join(results.describeNode(s.spec, closest), "; ")))
 }
 
 func (s *search) volumeReasons(pos int) []reason {

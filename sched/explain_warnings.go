@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/sched/internal/constraint"
-	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool/poolplan"
 )
 
 // Warnings returns a message for each setting of a job that would have no effect or cannot be satisfied, such as
@@ -39,7 +39,7 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 		}
 	}
 	return slices.Concat(out, dependencyWarnings(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
-		snap.IngressWarnings(job), snap.UnisolatedGroups(job), storage.Warnings(snap, job),
+		snap.IngressWarnings(job), snap.UnisolatedGroups(job), poolplan.Warnings(snap, job),
 		unknownTargetWarnings(snap, unknown), unsetVariableWarnings(snap, job), snap.DuplicateMounts(job),
 		platformWarnings(snap, job), revertDataWarnings(snap, job))
 }
@@ -108,7 +108,7 @@ const maxUnsetVariables = 1000
 
 // Caveats returns the limits of the guarantees that a job asks for. Unlike Warnings, they apply to a correct job.
 func Caveats(snap *state.Snapshot, job *state.Job) []string {
-	return append(singletonWarnings(job), storage.Caveats(snap, job)...)
+	return append(singletonWarnings(job), poolplan.Caveats(snap, job)...)
 }
 
 // dependencyWarnings returns warnings about dependencies that cannot be satisfied without a user's action.

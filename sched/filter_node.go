@@ -5,9 +5,9 @@ import (
 	"path"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 type statusFilter struct{}

@@ -3,8 +3,8 @@ package sched
 import (
 	"testing"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 func TestAnOldAgentKeepsItsAllocationsAndGetsNoOthers(t *testing.T) {

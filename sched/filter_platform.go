@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/platform"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,14 +21,14 @@ func (platformFilter) terms(spec *groupSpec) (out []string) {
 }
 
 func (platformFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
-	if img := platform.Unsupported(spec.images, n.node); img != nil {
-		return []reason{otherPlatform{img, platform.Of(n.node)}}
+	if img := taskconfig.UnsupportedImage(spec.images, n.node); img != nil {
+		return []reason{otherPlatform{img, taskconfig.NodePlatform(n.node)}}
 	}
 	return nil
 }
 
 type otherPlatform struct {
-	image *platform.Image
+	image *taskconfig.PlatformImage
 	node  string // the node's platform
 }
 
@@ -51,9 +51,9 @@ func platformWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
 	for i := range job.TaskGroups {
 		spec := newGroupSpec(&described, &job.TaskGroups[i])
 		var names []string
-		var first *platform.Image
+		var first *taskconfig.PlatformImage
 		for n := range snap.Nodes() {
-			if img := platform.Unsupported(spec.images, n); img != nil && !n.Removed() && spec.selects(n) {
+			if img := taskconfig.UnsupportedImage(spec.images, n); img != nil && !n.Removed() && spec.selects(n) {
 				names, first = append(names, n.Name), img
 			}
 		}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool/poolplan"
 )
 
 // poolLedger tracks the volumes that the placements of a pass create.
@@ -107,7 +107,7 @@ func (jl *jobLayout) countVolumes(spec *groupSpec, index int, nodeID string, del
 // countWriters is the part of countVolumes that records which pool volumes the allocation writes to.
 func (jl *jobLayout) countWriters(spec *groupSpec, index, delta int) {
 	for i := range spec.volumes {
-		v, exclusive := storage.Written(jl.snap, spec.job, spec.group, &spec.volumes[i], index)
+		v, exclusive := poolplan.Written(jl.snap, spec.job, spec.group, &spec.volumes[i], index)
 		if v == nil {
 			continue
 		}
@@ -125,7 +125,7 @@ func (jl *jobLayout) placedWriterTrouble(spec *groupSpec, r *state.VolumeRequest
 	if jl.pools == nil || len(jl.pools.writers) == 0 {
 		return nil
 	}
-	v, exclusive := storage.Written(jl.snap, spec.job, spec.group, r, index)
+	v, exclusive := poolplan.Written(jl.snap, spec.job, spec.group, r, index)
 	if v == nil {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (jl *jobLayout) placedWriterTrouble(spec *groupSpec, r *state.VolumeRequest
 // primaryWriterTrouble returns the conflict between a request and another slot's writer on the primary node, or nil.
 // It explains a rejection by any other node better than the volume's location does.
 func (jl *jobLayout) primaryWriterTrouble(spec *groupSpec, r *state.VolumeRequest, index int) *state.VolumeTrouble {
-	v, exclusive := storage.Written(jl.snap, spec.job, spec.group, r, index)
+	v, exclusive := poolplan.Written(jl.snap, spec.job, spec.group, r, index)
 	if v == nil || jl.snap.PrimaryFault(v) != "" {
 		return nil
 	}
@@ -176,7 +176,7 @@ func newVolumesReason(spec *groupSpec, n *candidateNode) reason {
 	l, namespace := n.layout.pools, spec.job.Namespace
 	trouble := l.snap.VolumeQuotaTrouble(namespace, l.charged[namespace]+charge)
 	if trouble == nil && capacity > 0 {
-		trouble = storage.Trouble(n.node, capacity, l.used[n.node.ID])
+		trouble = poolplan.Trouble(n.node, capacity, l.used[n.node.ID])
 	}
 	return asReason(trouble)
 }
@@ -217,7 +217,7 @@ func poolReason(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) (why 
 	}
 	trouble := snap.VolumeTrouble(n.node, keyOf(spec.job), spec.group.Name, index, r, n.stopped...)
 	if trouble == nil {
-		trouble = storage.ReservedTrouble(snap, spec.job, spec.group, r, index)
+		trouble = poolplan.ReservedTrouble(snap, spec.job, spec.group, r, index)
 	}
 	return asReason(cmp.Or(trouble, n.layout.placedWriterTrouble(spec, r, index))), true
 }
@@ -266,7 +266,7 @@ func relocationReason(spec *groupSpec, v *state.Volume, n *candidateNode) (why r
 	if m != nil {
 		need = 0
 	}
-	why = asReason(storage.Trouble(n.node, need, l.used[n.node.ID]))
+	why = asReason(poolplan.Trouble(n.node, need, l.used[n.node.ID]))
 	return why, why != nil || l.predicts || rejectedOtherwise(spec, n)
 }
 

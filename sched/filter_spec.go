@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/platform"
-	"github.com/drover-io/drover/internal/task/imagevolume"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/imagevolume"
 )
 
 // groupSpec holds the compiled placement requirements of a task group. It is immutable.
@@ -21,18 +21,18 @@ type groupSpec struct {
 	scaled           bool             // vertical scaling has changed the amounts in group
 	cores            int              // reserved cores per allocation
 	devices          []deviceSpec
-	hardwareBytes    int                 // upper bound on plan bytes for an allocation's cores and devices
-	staticPorts      []int               // static ports
-	dynamicPorts     int                 // number of dynamic ports
-	drivers          []string            // sorted and deduplicated
-	images           []*platform.Image   // those whose platforms are known
-	checks           []*constraint.Check // constraints that are evaluated once per class
-	uniqueChecks     []*constraint.Check // constraints that are evaluated for every node
-	terms            string              // equal for specs that the class filters treat alike
-	limits           []*distinctLimit    // distinct_hosts and distinct_property
-	jobDistinctHosts bool                // distinct_hosts applies to the whole job
-	exclusive        bool                // an allocation starts only after its predecessor has stopped
-	orderByImage     bool                // see takesOverFrom
+	hardwareBytes    int                         // upper bound on plan bytes for an allocation's cores and devices
+	staticPorts      []int                       // static ports
+	dynamicPorts     int                         // number of dynamic ports
+	drivers          []string                    // sorted and deduplicated
+	images           []*taskconfig.PlatformImage // those whose platforms are known
+	checks           []*constraint.Check         // constraints that are evaluated once per class
+	uniqueChecks     []*constraint.Check         // constraints that are evaluated for every node
+	terms            string                      // equal for specs that the class filters treat alike
+	limits           []*distinctLimit            // distinct_hosts and distinct_property
+	jobDistinctHosts bool                        // distinct_hosts applies to the whole job
+	exclusive        bool                        // an allocation starts only after its predecessor has stopped
+	orderByImage     bool                        // see takesOverFrom
 	volumes          []state.VolumeRequest
 	volumeSnap       *state.Snapshot // for volumes and earlier job versions; may be nil
 	needsAddress     bool            // each allocation needs its own IP address
@@ -83,7 +83,7 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 	slices.Sort(a.drivers)
 	a.drivers = slices.Compact(a.drivers)
 	a.affinities = newAffinities(affinityLists...)
-	a.volumes, a.images = g.VolumeRequests(), platform.Images(job, g)
+	a.volumes, a.images = g.VolumeRequests(), taskconfig.PlatformImages(job, g)
 	var terms []string
 	for _, f := range classFilters {
 		terms = append(append(terms, f.terms(a)...), "")
@@ -130,7 +130,7 @@ func (spec *groupSpec) resourcesOn(n *state.Node) resources {
 
 // admits reports whether an existing allocation may stay on a node after its job has changed.
 func (spec *groupSpec) admits(n *state.Node) bool {
-	return spec.selects(n) && platform.Unsupported(spec.images, n) == nil
+	return spec.selects(n) && taskconfig.UnsupportedImage(spec.images, n) == nil
 }
 
 // selects reports whether a node has the pool, datacenter and attributes that the job asks for.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/suggest"
-	"github.com/drover-io/drover/sched/internal/locality"
-	"github.com/drover-io/drover/sched/internal/storage"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/locality"
+	"github.com/drover-io/drover/volumes/pool/poolplan"
 )
 
 // volumeFilter requires nodes that have the group's volumes. Once an allocation has written to a node-local volume, its
@@ -48,7 +48,7 @@ func restoredElsewhere(spec *groupSpec, v *state.VolumeRequest, n *candidateNode
 	if _, bound := n.layout.data[spec.group.Name][n.slot-1]; bound || v.PerAlloc && n.slot == 0 {
 		return nil
 	}
-	return asReason(storage.UnusedRestoreTrouble(n.layout.snap, volumeKey(spec, v, n), n.node.ID))
+	return asReason(poolplan.UnusedRestoreTrouble(n.layout.snap, volumeKey(spec, v, n), n.node.ID))
 }
 
 // volumeReason returns why a node cannot provide a volume, or nil if it can.
@@ -231,10 +231,10 @@ func (r noVolume) text(*groupSpec) string { return fmt.Sprintf("volume %q is not
 func (r noVolume) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	if r.kind == state.VolumeTypeNFS || r.kind == state.VolumeTypeSMB {
 		return fmt.Sprintf("run `%s --type %s --source SOURCE` with the address of the share",
-			suggest.Command("volume create", spec.job.Namespace, r.name), r.kind), len(nodes)
+			wording.Command("volume create", spec.job.Namespace, r.name), r.kind), len(nodes)
 	}
 	return fmt.Sprintf("run %s for an empty volume, or add a host_volume block to a node's configuration",
-		suggest.Inline("volume create", spec.job.Namespace, r.name)), len(nodes)
+		wording.InlineCommand("volume create", spec.job.Namespace, r.name)), len(nodes)
 }
 
 func (r noVolume) textOn(spec *groupSpec, n *candidateNode) string {

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // fleet holds all nodes and their free resources in ID order. It is built once per term and then updated incrementally.

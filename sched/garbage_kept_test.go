@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // keptWorld has one node, and at first only the batch job web, which is not retried.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/failfast"
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/failfast"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // A user's new version needs a database migration, which is its before_deploy command. The version runs nowhere until a

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/volumes/pool/poolplan"
 )
 
 // A user updates a database whose volume is a directory, which becomes a pool volume between the stop and the start.
@@ -14,12 +14,12 @@ import (
 
 // Conversions decides which directories become pool volumes, and the next steps of those that do.
 func Conversions(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	return storage.Conversions(snap, now, func() *storage.Planner { return newVolumePlanner(snap, now) }), 0
+	return poolplan.Conversions(snap, now, func() *poolplan.Planner { return newVolumePlanner(snap, now) }), 0
 }
 
 // AbortDrains cancels the drains that have stopped a service for a volume that then could not leave its node.
 func AbortDrains(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	return storage.AbortDrains(snap, now, func() *storage.Planner { return newVolumePlanner(snap, now) }), 0
+	return poolplan.AbortDrains(snap, now, func() *poolplan.Planner { return newVolumePlanner(snap, now) }), 0
 }
 
 // gateConversion suspends the deadline of the groups that wait for a conversion.
@@ -104,9 +104,9 @@ func followingReason(spec *groupSpec, name string, named bool, n *candidateNode)
 	if from == nil || from.Drain == nil || from.ID == n.node.ID {
 		return nil, false
 	}
-	pool := storage.PoolAfterDrain(l.snap, key)
+	pool := poolplan.PoolAfterDrain(l.snap, key)
 	if pool == nil {
 		return nil, false
 	}
-	return asReason(storage.Trouble(n.node, pool.CapacityMB, l.used[n.node.ID])), true
+	return asReason(poolplan.Trouble(n.node, pool.CapacityMB, l.used[n.node.ID])), true
 }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // A user's web server needs its database, and says so in depends_on. The web server starts only once the database has

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/jobcondition"
-	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/nodeattr"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // A user updates a database, whose old allocation must stop before the new one starts, and mistypes the image's name.

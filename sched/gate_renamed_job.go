@@ -3,8 +3,8 @@ package sched
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // A user renames a job and applies with --prune, or renames a group that has no deployments. The allocations under the

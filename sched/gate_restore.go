@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/snaprestore"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // A user reverts a job with its data. The old version must not start on the newer data, and no job may start on a
@@ -87,7 +87,7 @@ func (d *jobDiff) revertData() (deferred bool) {
 		return false
 	}
 
-	d.automaticRestore.Repeat = suggest.Command("job revert --data", d.job.Namespace, d.job.ID)
+	d.automaticRestore.Repeat = wording.Command("job revert --data", d.job.Namespace, d.job.ID)
 	d.rollout = d.rolloutChange(*d.job.Rollout)
 	d.rollout.Revert, d.rollout.Restore = true, d.automaticRestore
 	d.stops = nil // the stops refer to a version that is no longer current

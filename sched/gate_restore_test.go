@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // Only v1 mounts the volume "up", so the revert does not restore it, and waits for its snapshot instead.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -72,7 +72,7 @@ func (d *jobDiff) singletonWait(r request, a *state.Alloc) wait {
 		w.blocked = true
 		w.reason = fmt.Sprintf("waits for %s, which has no lease and may still be running on node %s; bring the node "+
 			"back or, once it is powered off, run: %s", a.Name, a.NodeName,
-			suggest.Command("node lost", "", a.NodeName))
+			wording.Command("node lost", "", a.NodeName))
 	}
 	return w
 }

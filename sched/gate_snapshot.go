@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/snaprestore"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // A user's new version migrates a database, and may have to be rolled back with its data. The version runs nowhere
@@ -104,7 +104,7 @@ func (d *jobDiff) snapshotWaiver(u state.UpdateSnapshot) string {
 	if v == nil || v.Pool == nil || d.snap.Level() < feature.DefaultSnapshots {
 		return "remove the volume from update.snapshot (drover deploy: --remove-snapshot)"
 	}
-	return "run " + suggest.Inline("volume update --update-snapshots=false", v.Namespace, v.Name) + " first"
+	return "run " + wording.InlineCommand("volume update --update-snapshots=false", v.Namespace, v.Name) + " first"
 }
 
 // failAtHalt fails a deployment whose volume has been halted by its node, and reports whether it did.

@@ -3,8 +3,8 @@ package sched
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // A user drains the node of a database, whose pool volume then moves. The move stops the database, so it waits until

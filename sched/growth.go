@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/drover-io/drover/sched/autoscale"
+	"github.com/drover-io/drover/autoscale"
 	"github.com/drover-io/drover/state"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/sched/internal/constraint"
-	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 // jobLayout tracks where a job's allocations are, for the filters and scorers that depend on it. Counts are kept per

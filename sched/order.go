@@ -1,8 +1,8 @@
 package sched
 
 import (
-	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/order"
 )
 
 // Short names for what the reconciler uses of package order.

@@ -3,9 +3,9 @@ package sched
 import (
 	"sync"
 
-	"github.com/drover-io/drover/sched/internal/health"
-	"github.com/drover-io/drover/sched/internal/storage"
+	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool/poolplan"
 )
 
 // OverviewWith summarizes the health of the cluster and lists its problems, with those that the caller has found
@@ -70,6 +70,6 @@ func (s *healthScheduler) CannotWake(j *state.Job) map[string]string {
 	return reasons
 }
 
-func (s *healthScheduler) PoolVolumes(visible func(namespace string) bool) storage.Findings {
+func (s *healthScheduler) PoolVolumes(visible func(namespace string) bool) poolplan.Findings {
 	return newVolumePlanner(s.snap, s.now).Inspect(visible)
 }

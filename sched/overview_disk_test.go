@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 func TestLowDiskNamesOnlyVisibleJobs(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 func TestFailingRouteIsVisibleOnlyInItsNamespace(t *testing.T) {

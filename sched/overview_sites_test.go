@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/drover-io/drover/internal/health/sitestatus"
+	"github.com/drover-io/drover/network/sites"
 	"github.com/drover-io/drover/state"
 )
 
@@ -101,7 +101,7 @@ func TestFaultBetweenSitesIsOneProblem(t *testing.T) {
 			tt.fault(w)
 
 			var paths []string
-			for _, p := range sitestatus.Of(w.snap(), &w.cluster, nil).Paths {
+			for _, p := range sites.StatusOf(w.snap(), &w.cluster, nil).Paths {
 				paths = append(paths, string(p.Status))
 			}
 			if got := strings.Join(paths, " "); got != tt.paths {
@@ -148,7 +148,7 @@ func TestSitesCountDedicatedServers(t *testing.T) {
 	w.cluster.Servers = append(w.cluster.Servers, state.ServerHealth{ID: "forgotten", Voter: true},
 		state.ServerHealth{ID: "a2", Alive: true, Voter: true, Site: "aws", PublicAddress: "203.0.113.2"})
 
-	got := sitestatus.Of(w.snap(), &w.cluster, map[string]time.Duration{"o1": 20, "o2": 90}).Sites
+	got := sites.StatusOf(w.snap(), &w.cluster, map[string]time.Duration{"o1": 20, "o2": 90}).Sites
 	want := []state.Site{
 		{Name: "aws", Status: state.SiteReady, Nodes: 2, Ready: 2, Public: 2, Voters: 2, HoldsQuorum: true},
 		{Name: "home", Status: state.SiteReady, Nodes: 1, Ready: 1},

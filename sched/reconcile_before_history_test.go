@@ -3,8 +3,8 @@ package sched
 import (
 	"testing"
 
-	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 func TestRestoreRepeatsNoBefore(t *testing.T) {

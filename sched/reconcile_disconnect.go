@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/sched/autoscale"
+	"github.com/drover-io/drover/autoscale"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // cutOffGrace is the extra time, including kill timeouts, that a disconnected node gets to stop its allocations after

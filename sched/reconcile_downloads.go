@@ -3,8 +3,8 @@ package sched
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/failfast"
 )
 
 // awaitsDownload reports whether a node says that the download of an image of the group's new version advances.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 func downloadTask(c cause.Code) state.TaskState {

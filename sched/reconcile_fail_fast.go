@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/failfast"
 )
 
 // failsFast reports whether update.fail_fast applies. A rollback has no version left to return to.

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/imagevolume"
 )
 
 // A Compose service that sets no max_surge starts first, unless its image has a VOLUME, whose data only a stopped

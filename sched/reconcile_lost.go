@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // A node that is marked as down may only be cut off for a few seconds, and may as well never return. This file has what

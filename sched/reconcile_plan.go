@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/order"
 )
 
 // planBytes limits the encoded size of a plan to half of a Raft entry. Only an all_at_once group may exceed it, up to

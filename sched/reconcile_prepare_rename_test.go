@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // renamed returns a stored job under another name.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
-	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 type groupEdit = func(*state.Job, *state.TaskGroup)

@@ -3,8 +3,8 @@ package sched
 import (
 	"time"
 
-	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/failfast"
 )
 
 // reportGrace is how long a node that has returned may take to report what has changed.

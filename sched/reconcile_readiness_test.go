@@ -3,9 +3,9 @@ package sched
 import (
 	"testing"
 
-	"github.com/drover-io/drover/internal/cause"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 func TestSlowAllocationNeedsTheBudgetButIsNoProgress(t *testing.T) {

@@ -3,8 +3,8 @@ package sched
 import (
 	"fmt"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // stopReason is why an allocation is stopped. The zero value is no reason: the allocation stays.

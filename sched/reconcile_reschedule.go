@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,7 +37,7 @@ func (g *groupDiff) retryCommand(d *jobDiff) string {
 	for _, s := range g.slots {
 		for _, failed := range []*state.Alloc{s.terminal, s.terminalCanary} {
 			if failed != nil && d.snap.Retryable(failed) {
-				return suggest.Command("job restart", d.job.Namespace, d.job.ID)
+				return wording.Command("job restart", d.job.Namespace, d.job.ID)
 			}
 		}
 	}

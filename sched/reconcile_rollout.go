@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
-	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // resizeGrace is how long a node may retry a resize before the deployment fails.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // halfDoneSysbatch returns a sysbatch job, or a run of it, that is complete on node a and running on node b.

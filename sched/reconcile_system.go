@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/jobcondition"
 	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // A system or sysbatch job has one slot per node. An index stays tied to a node as long as an allocation on that node

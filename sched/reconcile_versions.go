@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/snaprestore"
-	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/imagevolume"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // olderVersions is the part of a groupDiff that names the versions before the desired one. Any of them may be nil.

@@ -3,8 +3,8 @@ package sched
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // A new job version wakes a sleeping group. The group then has no allocation that could keep serving if that version is

@@ -6,10 +6,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/sched/internal/locality"
-	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/order"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 // notPromised is the slotReservation.since of a slot that the scheduler has not emptied itself.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // describeReservations lists the reservations of a fleet with everything that affects placement.

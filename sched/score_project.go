@@ -3,8 +3,8 @@ package sched
 import (
 	"slices"
 
-	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 // The weights for groups that were written for one machine, see locality.FollowsDocker. They exceed the fit score,

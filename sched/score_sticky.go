@@ -1,9 +1,9 @@
 package sched
 
 import (
-	"github.com/drover-io/drover/internal/task/imagevolume"
-	"github.com/drover-io/drover/sched/internal/locality"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/imagevolume"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 // stickyWeight is the score of the node that has the data. It exceeds all other scores together, so that node is chosen

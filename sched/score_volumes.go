@@ -3,8 +3,8 @@ package sched
 import (
 	"slices"
 
-	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool/poolplan"
 )
 
 // linkedVolumes are volumes that belong on one node, because groups of a namespace mount them together.
@@ -138,5 +138,5 @@ func (set *linkedVolumes) belongsOn(n *candidateNode) bool {
 		}
 		need = plus(need, spec.resourcesOf(count, n.node))
 	}
-	return fitsIn(need, n.available) && storage.Trouble(n.node, set.poolMB, n.layout.pools.used[n.node.ID]) == nil
+	return fitsIn(need, n.available) && poolplan.Trouble(n.node, set.poolMB, n.layout.pools.used[n.node.ID]) == nil
 }

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 func TestVerdictOnBatchJobThatFitsOneAtATime(t *testing.T) {

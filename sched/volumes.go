@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool/poolplan"
 )
 
 // Volumes decides the next steps for the pool volumes: their replicas, moves and failovers.
@@ -21,15 +21,15 @@ func Restores(snap *state.Snapshot, now int64) []state.Command {
 	return newVolumePlanner(snap, now).PlaceRestores()
 }
 
-func newVolumePlanner(snap *state.Snapshot, now int64) *storage.Planner {
-	return storage.NewPlanner(snap, now, &volumePlacer{
+func newVolumePlanner(snap *state.Snapshot, now int64) *poolplan.Planner {
+	return poolplan.NewPlanner(snap, now, &volumePlacer{
 		snap: snap, now: now, searches: map[*state.TaskGroup]*search{}, specs: map[*state.TaskGroup]*groupSpec{},
 		diffs:   map[state.JobKey]*jobDiff{},
 		dryPass: sync.OnceValue(func() *pass { return newDryPass(snap, now, DefaultOptions().Algorithm) }),
 	})
 }
 
-// volumePlacer implements storage.Placer.
+// volumePlacer implements poolplan.Placer.
 type volumePlacer struct {
 	snap     *state.Snapshot
 	now      int64
@@ -39,11 +39,11 @@ type volumePlacer struct {
 	diffs    map[state.JobKey]*jobDiff // only of jobs that may fall back
 }
 
-func (p *volumePlacer) Successor(u storage.User) storage.User { return p.successor(u, false) }
+func (p *volumePlacer) Successor(u poolplan.User) poolplan.User { return p.successor(u, false) }
 
 // successor is like Successor. With orOlder, it returns the older version for an empty slot, which gets that version if
 // the new one fits nowhere.
-func (p *volumePlacer) successor(u storage.User, orOlder bool) storage.User {
+func (p *volumePlacer) successor(u poolplan.User, orOlder bool) poolplan.User {
 	job := p.snap.Job(u.Job.Namespace, u.Job.ID)
 	if job == nil || !mayRollBack(job) {
 		return u
@@ -68,7 +68,7 @@ func (p *volumePlacer) successor(u storage.User, orOlder bool) storage.User {
 }
 
 // place assigns the users to a node, and returns the reasons why the first that does not fit is rejected.
-func (p *volumePlacer) place(users []storage.User, keys []string, nodeID string) (reasons []string, undo func()) {
+func (p *volumePlacer) place(users []poolplan.User, keys []string, nodeID string) (reasons []string, undo func()) {
 	if reasons, undo = p.placeVersions(users, keys, nodeID, false); len(reasons) == 0 || len(p.diffs) == 0 {
 		return reasons, undo
 	}
@@ -78,7 +78,7 @@ func (p *volumePlacer) place(users []storage.User, keys []string, nodeID string)
 }
 
 // placeVersions is like place for one choice of versions, see successor.
-func (p *volumePlacer) placeVersions(users []storage.User, keys []string, nodeID string,
+func (p *volumePlacer) placeVersions(users []poolplan.User, keys []string, nodeID string,
 	orOlder bool) (reasons []string, undo func()) {
 	var steps []func()
 	for _, u := range users {
@@ -122,19 +122,19 @@ func (p *volumePlacer) placeVersions(users []storage.User, keys []string, nodeID
 	}
 }
 
-func (p *volumePlacer) Rejections(users []storage.User, keys []string, nodeID string) []string {
+func (p *volumePlacer) Rejections(users []poolplan.User, keys []string, nodeID string) []string {
 	reasons, undo := p.place(users, keys, nodeID)
 	undo()
 	return reasons
 }
 
-func (p *volumePlacer) Reserve(users []storage.User, nodeID string) { p.place(users, nil, nodeID) }
+func (p *volumePlacer) Reserve(users []poolplan.User, nodeID string) { p.place(users, nil, nodeID) }
 
-func (p *volumePlacer) Admits(u storage.User, nodeID string) bool {
+func (p *volumePlacer) Admits(u poolplan.User, nodeID string) bool {
 	return p.admits(p.successor(u, false), nodeID) || p.admits(p.successor(u, true), nodeID)
 }
 
-func (p *volumePlacer) admits(u storage.User, nodeID string) bool {
+func (p *volumePlacer) admits(u poolplan.User, nodeID string) bool {
 	if p.specs[u.Group] == nil {
 		p.specs[u.Group] = newGroupSpec(u.Job, u.Group)
 	}
@@ -146,13 +146,13 @@ func (p *volumePlacer) admits(u storage.User, nodeID string) bool {
 		})
 }
 
-func (p *volumePlacer) InScope(u storage.User, nodeID string) bool {
+func (p *volumePlacer) InScope(u poolplan.User, nodeID string) bool {
 	n := p.snap.Node(nodeID)
 	allows := func(j *state.Job) bool { return inPool(j.NodePool, n.NodePool) && inDatacenter(j, n.Datacenter) }
 	return allows(p.successor(u, false).Job) || allows(p.successor(u, true).Job)
 }
 
-func (p *volumePlacer) MayStop(u storage.User) bool {
+func (p *volumePlacer) MayStop(u poolplan.User) bool {
 	d := diffJob(p.snap, p.snap.Job(u.Job.Namespace, u.Job.ID), p.dryPass().evacuations, p.now)
 	for _, g := range d.groups {
 		if g.spec.group.Name != u.Group.Name || u.Index >= len(g.slots) {
@@ -187,7 +187,7 @@ func PlacePoolVolume(snap *state.Snapshot, pool string, cs []state.Constraint, c
 		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos}
 		if reasons := spec.rejections(n); len(reasons) > 0 {
 			err = fmt.Errorf("no node is feasible; %s: %s", n.node.Name, describeReason(reasons[0], spec, n))
-		} else if trouble := storage.Trouble(n.node, capacityMB, used[n.node.ID]); trouble != nil {
+		} else if trouble := poolplan.Trouble(n.node, capacityMB, used[n.node.ID]); trouble != nil {
 			poolErr = fmt.Errorf("no node is feasible; %s: %s; %s", n.node.Name, trouble.Text, trouble.Remedy)
 		} else if best == nil || cmp.Or(sign(best.isFlapping(now), n.isFlapping(now)),
 			cmp.Compare(free(best), free(n))) < 0 {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // TokenOneTime is the type of the token in a login link. It can only be exchanged, and only once: for a session of its

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // ACLPolicy is a named set of permissions. Its fields match those of Nomad's policy files.

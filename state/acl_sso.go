@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // SSOIssuer is an OpenID Connect provider whose ID tokens can be exchanged for ACL tokens. From level 7 on.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // ACLToken identifies a caller and lists its permissions. Requests are authenticated by the hash of its secret.

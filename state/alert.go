@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 const (

@@ -1,6 +1,6 @@
 package state
 
-import "github.com/drover-io/drover/internal/cause"
+import "github.com/drover-io/drover/state/cause"
 
 // Desired statuses of an allocation. The leader sets them.
 const (

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // WithAddressesOf returns the allocation with each port at the node's current address in the port's host network. It

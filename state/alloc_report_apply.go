@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // Report is the command that stores the allocation states reported by one or more nodes. See PackReports.

@@ -3,8 +3,8 @@ package state
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/task/varref"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // Retryable reports whether an allocation of a service or system job has failed and still fills its slot. A user can

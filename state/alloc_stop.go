@@ -3,7 +3,7 @@ package state
 import (
 	"fmt"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // StopAlloc stops one allocation so that it is placed again.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // RestoreCommand returns the command that restores a volume from a backup, or "" if no backup has it.
@@ -71,11 +71,11 @@ func (s *Snapshot) savedCopy(b *Backup, namespace, name, nodeID string) (found B
 }
 
 func restoreCommand(namespace, name, backup, nodeID string) string {
-	verb := fmt.Sprintf("backup restore --volume %s --at %s", suggest.Quote(name), backup)
+	verb := fmt.Sprintf("backup restore --volume %s --at %s", wording.ShellQuote(name), backup)
 	if nodeID != "" {
-		verb += " --node " + suggest.Quote(nodeID)
+		verb += " --node " + wording.ShellQuote(nodeID)
 	}
-	return suggest.Command(verb, namespace)
+	return wording.Command(verb, namespace)
 }
 
 // RecoveryCommand returns the commands that give up a volume's unavailable data on a node and restore its backup. It
@@ -107,9 +107,9 @@ func (s *Snapshot) giveUpCommand(v *Volume, nodeID string) (prefix string, lost 
 	case s.nodeGone(nodeID):
 		return "", true
 	case s.Node(nodeID).Status == NodeStatusDown:
-		return suggest.Command("node remove", "", nodeID) + " && ", true // its successor may have its name
+		return wording.Command("node remove", "", nodeID) + " && ", true // its successor may have its name
 	case v != nil && (v.Missing || v.Pool != nil && s.lostOnLiveNode(v)):
-		return suggest.Command("volume delete --force", v.Namespace, v.Name) + " && ", true
+		return wording.Command("volume delete --force", v.Namespace, v.Name) + " && ", true
 	}
 	return "", false
 }

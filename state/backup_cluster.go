@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // AwaitedNode is a member of a cluster that was restored from an off-site backup, until it returns or is removed. Its

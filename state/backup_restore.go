@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // maxRestoreNodes limits the nodes that a failing restore tries, because the backup itself may be at fault.
@@ -335,5 +335,5 @@ func (s *Snapshot) CheckBackupLocation(location string) error {
 
 func (s *Snapshot) cancelRestoreCommand(key string) string {
 	o := s.VolumeOwner(key)
-	return suggest.Inline("backup restore --cancel --volume "+suggest.Quote(o.Name), o.Namespace)
+	return wording.InlineCommand("backup restore --cancel --volume "+wording.ShellQuote(o.Name), o.Namespace)
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
@@ -106,11 +106,11 @@ func (t *tx) checkReplaceable(r *VolumeRestore) error {
 	case s.AwaitsNode(target.NodeID):
 		return fmt.Errorf("node %s may still return with newer data; restore a copy with --as or, if no former "+
 			"machine will return, run %s: %w", s.nodeName(target.NodeID),
-			suggest.Inline("backup restore --lost-nodes", ""), ErrConflict)
+			wording.InlineCommand("backup restore --lost-nodes", ""), ErrConflict)
 	case t.checkVolumeNode(target.NodeID) != nil || s.unusable(v):
 		return fmt.Errorf("it is unavailable on node %s; restore a copy with --as or, if its data is permanently "+
 			"lost, first run %s: %w", s.nodeName(target.NodeID),
-			suggest.Inline("volume delete --force", o.Namespace, o.Name), ErrConflict)
+			wording.InlineCommand("volume delete --force", o.Namespace, o.Name), ErrConflict)
 	}
 	return t.checkIdle(s.VolumeUsersOn(r.Key, target.NodeID))
 }

@@ -6,10 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/backup/undoname"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
@@ -43,12 +42,12 @@ func (o *VolumeOwner) pendingOn(nodeID string) bool {
 func (o *VolumeOwner) PendingCommand() string {
 	p := o.Pending
 	if p.Unmatched {
-		return suggest.Command("volume allow-empty", o.Namespace, o.Name)
+		return wording.Command("volume allow-empty", o.Namespace, o.Name)
 	}
 	if p.Backup != "" {
 		return restoreCommand(o.Namespace, o.Name, p.Backup, p.SavedOn)
 	}
-	return cmp.Or(p.Repeat, suggest.Command("volume restore", o.Namespace, o.Name, p.Snapshot))
+	return cmp.Or(p.Repeat, wording.Command("volume restore", o.Namespace, o.Name, p.Snapshot))
 }
 
 // pendingTrouble explains VolumeOwner.Pending and SnapshotRestore.Blocks, or returns nil.
@@ -70,7 +69,7 @@ func (s *Snapshot) pendingTrouble(key, nodeID string) *VolumeTrouble {
 	}
 	return &VolumeTrouble{fmt.Sprintf("volume %q has not been restored with the others of its allocation", o.Name),
 		"run `" + o.PendingCommand() + "` or, if its current contents match theirs, keep them: " +
-			suggest.Command("volume allow-empty", o.Namespace, o.Name)}
+			wording.Command("volume allow-empty", o.Namespace, o.Name)}
 }
 
 func (t *tx) setPending(key string, p PendingRestore) {
@@ -117,7 +116,7 @@ func (c StartRestores) apply(t *tx) (any, error) {
 		o := t.next.VolumeOwner(r.Key)
 		pending := PendingRestore{Backup: r.Backup, Origin: r.Origin, KeepAs: o.Pending.KeepAs}
 		if o.Pending.IsZero() && !t.next.RestoreNeedsNode(r) {
-			pending.KeepAs = undoname.ForBackup(t.next.Date(t.now), t.index)
+			pending.KeepAs = UndoNameForBackup(t.next.Date(t.now), t.index)
 		}
 		if r.Origin != "" {
 			pending.SavedOn = r.From.NodeID

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // mayRevertWith reports whether the leader can roll back a job together with a restore, which may be nil.

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // From level 7 on, each group remembers the versions that have served, see GroupRollout.Served. The record is part of

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // maxSnapshotJobID limits the part of a job's ID in the name of a snapshot, which has at most 128 bytes.

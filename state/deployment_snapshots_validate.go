@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // maxSnapshotVolumes limits update.snapshot.
@@ -69,7 +69,7 @@ func (t *tx) snapshotVolumeProblem(j *Job, name string) string {
 		return "is not a pool volume; remove it from the list"
 	case t.next.VolumeExists(key):
 		return fmt.Sprintf("is not a pool volume; remove it from the list, or run %s",
-			suggest.Inline("volume convert", j.Namespace, name))
+			wording.InlineCommand("volume convert", j.Namespace, name))
 	}
 
 	// A volume is created only when its first allocation is placed.

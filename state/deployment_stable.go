@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // StableVersion returns the newest version of a job with which a group has served. The scheduler places it while a

@@ -42,18 +42,18 @@
 //
 // Use node_pool.go as the example.
 //
-//  1. Choose the feature level, which must not be a released one: see internal/feature/doc.go.
+//  1. Choose the feature level, which must not be a released one: see state/feature/doc.go.
 //  2. Write the row, its Snapshot methods and its tableSpec, and append the table to tables in store_tables.go. The
 //     spec must declare backup. A table that holds secrets declares backupEncrypted.
 //  3. Write the commands, each with info, apply and, for input from users, validate. info returns the level, and a
 //     user's request ID or the leader's term. List the commands in the spec, and in everyCommand in codec_test.go.
 //  4. If the row has cluster times, list them in the spec's times, and convert them for readers as in store_time.go.
 //  5. For events, add a topic to store_events.go and to the spec, a field to EventPayload, a case to topicCapability in
-//     api/server/events.go, and texts to api/server/internal/eventtext. Otherwise, give the reason in
+//     apiserver/events.go, and texts to apiserver. Otherwise, give the reason in
 //     TestEveryTableHasATopic.
 //  6. Decide what deletes the rows, and what happens to them when their namespace, job or node is deleted.
 //  7. Test the commands as in node_pool_test.go.
-//  8. Add the routes (api/server/doc.go) and the CLI commands (cmd/drover/doc.go). Add the feature to the manual, to
+//  8. Add the routes (apiserver/doc.go) and the CLI commands (cmd/drover/doc.go). Add the feature to the manual, to
 //     the table in ARCHITECTURE.md and to the soak test's model in e2e/model/soak.
 //
 // Snapshots, backups, hashes and watches iterate over the list of tables and need no changes.

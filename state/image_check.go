@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // ImageCheck is what a registry last reported for a tag that jobs of a namespace have pinned. It is written only when

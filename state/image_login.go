@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // RegistryLogin holds a namespace's credentials for a registry. Its password is encrypted like a variable, but only

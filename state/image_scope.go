@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // inheritedImages lists the images that a namespace's jobs referred to when the cluster reached feature level 4. Below

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // TagDigest is the digest that an unpinned tag last had. Nodes use it only if the registry fails. From level 6 on.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 // AttrAgentPorts is the node attribute that lists the agent's ports, separated by commas.

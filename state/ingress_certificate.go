@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // Certificate is a host name for which the cluster orders certificates through ACME. Its times are wall-clock times in

@@ -3,8 +3,8 @@ package state
 import (
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/state/internal/orders"
 )
 

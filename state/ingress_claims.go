@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // ingressClaim lists the host names and ingress ports that a job holds for its namespace. A name is granted only if it

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 type (

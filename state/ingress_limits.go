@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/fabio"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // RouteShare limits the routes of a namespace for which HasShares is true. From level 5 on.

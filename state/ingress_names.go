@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/fabio"
+	"github.com/drover-io/drover/state/rule"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // HostOwners maps hosts to the namespaces that receive their requests. It is derived from a snapshot and is immutable.

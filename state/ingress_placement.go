@@ -9,8 +9,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/entrypoint"
 	"github.com/drover-io/drover/state/internal/fabio"
 )
 

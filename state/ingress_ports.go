@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 // A catch-all router is a TCP or UDP router that is not limited to particular hosts. The proxy cannot tell for whom a
@@ -280,7 +280,7 @@ func (s *Snapshot) CheckRouters(j *Job) error {
 			reason = fmt.Sprintf("port %d belongs to another namespace, whose router without a host could receive "+
 				"this job's connections; choose another entry point, or ask an operator to move that router, or to "+
 				"accept this by assigning the port to both namespaces with %s", use.port,
-				suggest.Inline("namespace apply --ingress-ports "+strconv.Itoa(use.port), "", "NAMESPACE"))
+				wording.InlineCommand("namespace apply --ingress-ports "+strconv.Itoa(use.port), "", "NAMESPACE"))
 		case defaultCatchAll && users.obstacle(j.Namespace, newRouter, use) == portShared:
 			reason = s.explainObstacle(portShared, j.Namespace, use.port)
 		default:
@@ -316,7 +316,7 @@ func (s *Snapshot) explainObstacle(o obstacle, namespace string, port int) strin
 	}
 	return fmt.Sprintf("a router without a host takes all of port %d, but %s; name a host, choose another "+
 		"entry point, or ask an operator to assign the port with %s", port, cause,
-		suggest.Inline("namespace apply --ingress-ports "+ports, "", namespace))
+		wording.InlineCommand("namespace apply --ingress-ports "+ports, "", namespace))
 }
 
 // deactivateCatchAlls marks the catch-all routers of a service that may not have their ports.

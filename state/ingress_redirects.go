@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // urlParts captures the scheme, the port, and the path and query of a URL.

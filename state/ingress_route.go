@@ -10,16 +10,16 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/state/internal/fabio"
 	"github.com/drover-io/drover/state/internal/traefik"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // Route forwards external requests that arrive at any node to a service. Routes are derived from ingress blocks and
 // Traefik tags, and are never stored.
 type Route struct {
 	Name        string        // router name from the tags; "" for an ingress block
-	Rule        string        // request matcher in Traefik's syntax, see package internal/ingress/rule
+	Rule        string        // request matcher in Traefik's syntax, see package state/rule
 	Priority    int           // the matching route with the highest priority wins
 	Entry       string        `json:",omitempty"` // EntryHTTP, EntryHTTPS, "" for both, or see EntryPoint
 	Tags        string        `json:",omitempty"` // use only endpoints with these tags; "" means all

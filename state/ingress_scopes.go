@@ -6,7 +6,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 // maxScopes limits the recorded scopes. Entry points that are configured always get one.

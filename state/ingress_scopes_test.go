@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 func scopedJob(id, entryPoint string, scopes ...string) RegisterJob {

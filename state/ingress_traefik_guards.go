@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/state/entrypoint"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
-	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/entrypoint"
 	"github.com/drover-io/drover/state/internal/traefik"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // anyConnection is the rule that matches every connection. UDP routers have no rule, and get this one.

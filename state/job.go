@@ -3,7 +3,7 @@ package state
 import (
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Job types. The type determines what happens when a task exits successfully: a service is restarted, and a batch job

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // RegisterJob stores a new version of a job, or restarts a stopped one. The result is a RegisterJobResult.

@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/drover-io/drover/internal/task/sources"
+	"github.com/drover-io/drover/state/sources"
 )
 
 // Artifact modes, which determine how the destination is interpreted.

@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 	"unicode"
-
-	"github.com/drover-io/drover/internal/jsontree"
 )
 
 // DiffJobs lists the fields in which two specifications differ, by their paths in a job file. A nil job has no fields.
@@ -169,7 +167,7 @@ func flatten(j *Job) flatJob {
 	return out
 }
 
-var jobTree = sync.OnceValue(func() jsontree.Converter { return jsontree.For(reflect.TypeFor[Job]()) })
+var jobTree = sync.OnceValue(func() jsonTreeConverter { return jsonTreeFor(reflect.TypeFor[Job]()) })
 
 // add stores a field and returns its path, which gets a position suffix if it is already taken.
 func (f flatJob) add(path string, field flatField) string {

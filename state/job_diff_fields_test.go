@@ -9,8 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
-
-	"github.com/drover-io/drover/internal/jsontree"
 )
 
 // populate sets every field below v. Lists get two equal elements, which therefore have the same label.
@@ -167,7 +165,7 @@ func TestDiffSeesTheJSONOfAJob(t *testing.T) {
 		fill(rt, v, 1)
 		j.Name, j.Meta = "\xff", map[string]string{"\xfe": "a"}
 
-		if want, got := jsontree.RoundTrip(v), jobTree()(v); !reflect.DeepEqual(want, got) {
+		if want, got := jsonRoundTrip(v), jobTree()(v); !reflect.DeepEqual(want, got) {
 			rt.Fatalf("(-JSON +converted):\n%s", cmp.Diff(want, got))
 		}
 	})

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // maxExecJobs limits the one-off jobs of kind OneOffExec that a job has at a time.

@@ -3,8 +3,8 @@ package state
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // HookHold keeps a job as the previous release left it, until the hooks of a Helm upgrade complete. That covers its

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // IdentityLevel is the feature level from which tasks have workload identities.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // Kinds of a OneOff.

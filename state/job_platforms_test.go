@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 func TestPlatformsFor(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // RenewPods registers a job again if it has Snapshot.OutdatedPodVariables. From level 6 on.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/task/varref"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // The values that a long-running pod uses are part of its job's version. Its allocations keep reading those values, and

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // maxReplacedBy limits Job.ReplacedBy, because any number of jobs may have a task of the same name.

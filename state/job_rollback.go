@@ -1,8 +1,8 @@
 package state
 
 import (
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // acceptRollback returns the job old after spec was submitted. Once a user has submitted what a finished rollback has

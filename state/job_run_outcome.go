@@ -1,8 +1,8 @@
 package state
 
 import (
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // causeAfterStop returns the Cause that a job has once it is stopped. It changes only for a run.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Scaling holds the bounds of a group's count and the policy by which the leader adjusts it. From level 4 on.

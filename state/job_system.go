@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Job types that run one allocation of each group on every eligible node. From level 3 on.

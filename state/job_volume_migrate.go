@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/aclrule"
-	"github.com/drover-io/drover/internal/health/nodeattr"
+	"github.com/drover-io/drover/state/aclrule"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // submitter is what the state tells about the author of a job version from before level 6. The zero value stands for

@@ -3,9 +3,9 @@ package state_test
 import (
 	"testing"
 
-	"github.com/drover-io/drover/internal/health/nodeattr"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func TestLevel6ConfinesStoredJobs(t *testing.T) {

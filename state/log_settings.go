@@ -3,7 +3,7 @@ package state
 import (
 	"fmt"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // LogSettings determine where the output of tasks is copied to. The zero value is the default. From level 5 on.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // NamespaceCapabilities limits what the jobs of a namespace may use.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // ServiceRegistration is one instance of a service as external clients discover it. Field names are those of Nomad's

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/site"
 )
 
 // Node statuses. Only the leader sets them.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // RegisterNode stores the node that an agent reports. The cluster manages Status, Generation, Eligibility and Returns,

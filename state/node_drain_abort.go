@@ -1,8 +1,8 @@
 package state
 
 import (
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // AbortDrain cancels a drain that has stopped a service for a volume that then could not leave. The node becomes

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // RemovedNode is the tombstone of a node that an operator has removed. The cluster rejects its ID until it joins with a

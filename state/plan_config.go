@@ -3,7 +3,7 @@ package state
 import (
 	"fmt"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // Placement algorithms, which rank the feasible nodes.

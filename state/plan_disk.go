@@ -1,6 +1,6 @@
 package state
 
-import "github.com/drover-io/drover/internal/feature"
+import "github.com/drover-io/drover/state/feature"
 
 // InheritsDisk reports whether a new allocation of a group may take over the disk reservation of a predecessor on a
 // node that lacks the space for another one. An index of -1 stands for any of the group's allocations.

@@ -3,7 +3,7 @@ package state
 import (
 	"testing"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 func TestReplacementInheritsDiskReservation(t *testing.T) {

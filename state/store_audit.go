@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // AuditName adds to an object such as "alloc ID" what identifies it once its row is gone: the job of an allocation, the

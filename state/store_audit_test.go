@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // TestAuditObjects checks the objects of commands outside the default namespace, and that older servers get the same
-// text. api/server checks every route.
+// text. apiserver checks every route.
 func TestAuditObjects(t *testing.T) {
 	var many []JobAt
 	for i := range 1000 {

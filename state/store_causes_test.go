@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // TestSecondWriterDependsOnCause checks when the writer on a down node gives up a shared volume.

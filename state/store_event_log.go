@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/drover-io/drover/internal/memsize"
+	"github.com/drover-io/drover/internal/sizeof"
 )
 
 // eventLog buffers recent events for subscribers that start late or reconnect. It is not replicated: each server
@@ -99,7 +99,7 @@ func (l *eventLog) record(steps []applyStep) {
 	jobBytes := 0
 	for i := range batch.Events {
 		if e := &batch.Events[i]; e.Topic == TopicJob && e.Type != EventJobUpdated {
-			jobBytes += memsize.Of(e.Payload.Job)
+			jobBytes += sizeof.Value(e.Payload.Job)
 		}
 	}
 

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // CollectGarbage deletes rows that are no longer needed. Rows that have come back into use are skipped.

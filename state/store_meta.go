@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // metaRow is the single row of cluster-wide metadata.

@@ -7,7 +7,7 @@ import (
 )
 
 // MaxLevel is the highest feature level that this version supports. A new field or kind of command requires a new
-// level. Package internal/feature lists what each level adds.
+// level. Package state/feature lists what each level adds.
 const MaxLevel = 8
 
 // oldestNodeLevel is the lowest level of an agent whose registration apply accepts, as old logs require. The leader

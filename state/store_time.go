@@ -7,7 +7,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // Cluster time pauses while there is no leader, so that no deadline passes unobserved. Users are shown wall-clock

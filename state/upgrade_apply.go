@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // StartUpgrade replaces the cluster's upgrade, unless that is in progress. Applying it sets the fields of Upgrade that

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // Variable is one version of a cluster variable. Its value is encrypted, and servers decrypt it only for authorized

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/internal/task/varref"
+	"github.com/drover-io/drover/state/varref"
 )
 
 const (

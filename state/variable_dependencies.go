@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/task/varref"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // VariableDependency records that a template read a variable, or listed those with a prefix, and what it found. Any

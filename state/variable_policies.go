@@ -6,9 +6,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/aclrule"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/task/varref"
+	"github.com/drover-io/drover/state/aclrule"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // AddVariableRules adds the policy's rules for variables to a set.

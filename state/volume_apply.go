@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
@@ -273,7 +273,7 @@ func (t *tx) checkIdle(users []*Alloc) error {
 				stop += "--namespace " + a.Namespace + " "
 			}
 			inUse := mentionAlloc(a, " is using the volume; stop it first",
-				" with `"+stop+suggest.Quote(a.JobID)+"`")
+				" with `"+stop+wording.ShellQuote(a.JobID)+"`")
 			return fmt.Errorf("%w: %w", inUse, ErrConflict)
 		case n.Status == NodeStatusReady:
 			return fmt.Errorf("%w is still stopping; try again when it has stopped: %w", mentionAlloc(a, "", ""),

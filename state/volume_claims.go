@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // declaredLost reports whether an operator has confirmed that nothing runs on the node any more.
@@ -141,7 +141,7 @@ func (s *Snapshot) describeWriter(namespace, volume string, a *Alloc) *VolumeTro
 // releaseAdvice explains how to release the volume claims on an unreachable node.
 func releaseAdvice(n *Node) string {
 	return fmt.Sprintf("bring node %s back or, once it is powered off, release its volumes: %s", n.Name,
-		suggest.Command("node lost", "", n.Name))
+		wording.Command("node lost", "", n.Name))
 }
 
 // VolumeTrouble describes why a volume is unavailable to an allocation, and how to fix that.
@@ -178,7 +178,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	switch {
 	case v.NodeID != "" && v.Copy != nil:
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being copied to node %s", name, s.nodeName(v.Copy.NodeID)),
-			"wait for the move to finish: " + suggest.Command("volume status", k.Namespace, name)}
+			"wait for the move to finish: " + wording.Command("volume status", k.Namespace, name)}
 	case !v.mountableOn(n.ID, r):
 		return s.volumeElsewhere(v)
 	}
@@ -211,7 +211,7 @@ func (s *Snapshot) scopeConflict(n *Node, namespace, key string, r *VolumeReques
 	switch {
 	case v == nil && key != BareVolumeKey(name) && offered && !host.Made && !r.Named():
 		return &VolumeTrouble{fmt.Sprintf("host volume %q is not shared with namespace %q", name, namespace),
-			fmt.Sprintf("ask its owner to run: drover volume share %s --with %s", suggest.Quote(name), namespace)}
+			fmt.Sprintf("ask its owner to run: drover volume share %s --with %s", wording.ShellQuote(name), namespace)}
 	case v != nil && slices.Contains(v.Old, VolumeDir{n.ID, namedDirPrefix + n.ID}):
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", name), "wait for the deletion to finish"}
 	case n.Level < feature.VolumeOwners && r.Named() && s.needsScope(namespace, key, r):
@@ -269,7 +269,7 @@ func (s *Snapshot) rejoinRemedy(v *Volume) string { return "rejoin node " + s.no
 func (s *Snapshot) volumeElsewhere(v *Volume) *VolumeTrouble {
 	if v.NodeID == "" {
 		return &VolumeTrouble{fmt.Sprintf("volume %q has not been created yet", v.Name),
-			"see " + suggest.Command("volume status", v.Namespace, v.Name)}
+			"see " + wording.Command("volume status", v.Namespace, v.Name)}
 	}
 	text := fmt.Sprintf("volume %q is on node %s", v.Name, s.nodeName(v.NodeID))
 	remedy := "free up capacity on that node"
@@ -282,7 +282,7 @@ func (s *Snapshot) volumeElsewhere(v *Volume) *VolumeTrouble {
 		text += ", which is ineligible for scheduling"
 	}
 	return &VolumeTrouble{text,
-		remedy + ", or move the volume: " + suggest.Command("volume move", v.Namespace, v.Name) + " --to NODE"}
+		remedy + ", or move the volume: " + wording.Command("volume move", v.Namespace, v.Name) + " --to NODE"}
 }
 
 // checkVolumes checks all volumes of an allocation to be placed. It returns the reason for rejecting it, or "".

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // VolumeConversion is the request to turn a directory into a pool volume on the same node. No allocation is placed on
@@ -181,7 +181,7 @@ func (s *Snapshot) ConvertedPool(v *Volume, c *VolumeConversion, with ...*PoolVo
 	switch {
 	case c.Automatic() && !size.Small():
 		return nil, fmt.Errorf("it has more than 1 GiB or 20,000 files; run %s: %w",
-			suggest.Inline("volume convert", v.Namespace, v.Name), ErrConflict)
+			wording.InlineCommand("volume convert", v.Namespace, v.Name), ErrConflict)
 	case c.Exact && c.CapacityMB < need:
 		return nil, fmt.Errorf("its files need a capacity of %d MiB, not %d MiB; state more, or none to let it "+
 			"grow: %w", need, c.CapacityMB, ErrConflict)
@@ -263,5 +263,5 @@ func (s *Snapshot) conversionTrouble(key string) *VolumeTrouble {
 		return nil
 	}
 	return &VolumeTrouble{fmt.Sprintf("volume %q is being converted", v.Name),
-		"wait for that to finish: " + suggest.Command("volume status", v.Namespace, v.Name)}
+		"wait for that to finish: " + wording.Command("volume status", v.Namespace, v.Name)}
 }

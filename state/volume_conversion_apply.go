@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // ConvertVolume turns an unused directory into a pool volume on the same node. The directory is deleted once the node

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // CSIVolume describes a volume that a CSI plugin provides. The leader performs the controller calls that the row calls
@@ -282,12 +282,12 @@ func (v validation) topologies(all []CSITopology) {
 
 // DetachCommand returns the command that releases a CSI volume from a node that cannot be reached.
 func (v *Volume) DetachCommand(node string) string {
-	return "drover volume detach --force " + v.CommandArgument() + " " + suggest.Quote(node)
+	return "drover volume detach --force " + v.CommandArgument() + " " + wording.ShellQuote(node)
 }
 
 // CommandArgument returns the words that identify the volume in a shell command.
 func (v *Volume) CommandArgument() string {
-	name := suggest.Quote(v.Name)
+	name := wording.ShellQuote(v.Name)
 	if v.Namespace != "" && v.Namespace != NamespaceDefault {
 		return "--namespace " + v.Namespace + " " + name
 	}
@@ -329,10 +329,10 @@ func (s *Snapshot) csiTrouble(n *Node, v *Volume, stopping []*Alloc) *VolumeTrou
 	switch {
 	case p == nil:
 		return &VolumeTrouble{fmt.Sprintf("volume %q needs plugin %s, which is not running on the node", v.Name,
-			c.PluginID), "run its node plugin as a system job; see " + suggest.Command("plugin status", "", c.PluginID)}
+			c.PluginID), "run its node plugin as a system job; see " + wording.Command("plugin status", "", c.PluginID)}
 	case !p.Healthy || s.Alloc(p.AllocID).TerminalDesired():
 		return &VolumeTrouble{fmt.Sprintf("volume %q needs plugin %s, which is not healthy on the node", v.Name,
-			c.PluginID), "see " + suggest.Command("plugin status", "", c.PluginID)}
+			c.PluginID), "see " + wording.Command("plugin status", "", c.PluginID)}
 	case !c.AccessibleFrom(p):
 		return &VolumeTrouble{fmt.Sprintf("volume %q is not accessible from the node's topology", v.Name),
 			"add a node in " + truncate(c.Topologies[0].String(), maxNameBytes)}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // PutCSIVolume adds a CSI volume, or updates the one with the same key. Fields that the cluster sets are ignored.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // CSIClaim is the attachment of a volume to a node. It contains everything that releasing it needs, so it outlives the

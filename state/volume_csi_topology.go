@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // overlaps reports whether two topologies have a key in common, and agree on all such keys.
@@ -98,7 +98,7 @@ func (s *Snapshot) CheckCSIDeletion(p *CSIPlugin, createdOn string) error {
 		if mayHave {
 			return fmt.Errorf("the data is deleted from shared storage, but may remain on a local disk of node %s, "+
 				"which has no healthy plugin task; start that task or, if the node is permanently lost, run %s",
-				n.Name, suggest.Inline("node lost", "", n.Name))
+				n.Name, wording.InlineCommand("node lost", "", n.Name))
 		}
 	}
 	return nil

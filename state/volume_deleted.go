@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
@@ -215,7 +215,7 @@ func (c UndeleteVolume) checkUnused(s *Snapshot, key string) error {
 		hasData := v.Keep.ID == c.ID || v.HasData(c.ID)
 		if v.Deleted && (hasData || v.Key() == key) {
 			return fmt.Errorf("a node has not confirmed the deletion yet; try again or, if that node is down, first "+
-				"run %s: %w", suggest.Inline("volume delete --force", v.Namespace, v.Name), ErrConflict)
+				"run %s: %w", wording.InlineCommand("volume delete --force", v.Namespace, v.Name), ErrConflict)
 		}
 		if hasData {
 			return fmt.Errorf("it has been adopted already: %w", ErrConflict)
@@ -233,7 +233,7 @@ func (c UndeleteVolume) checkUnused(s *Snapshot, key string) error {
 
 func errNameInUse(name string) error {
 	return fmt.Errorf("another volume has this name; adopt the deleted one with `--as %s`, or first delete the other "+
-		"one, and then choose with --id: %w", suggest.Quote("old-"+name), ErrConflict)
+		"one, and then choose with --id: %w", wording.ShellQuote("old-"+name), ErrConflict)
 }
 
 // HasData reports whether a volume uses the image or the directory with a KeptData.ID.

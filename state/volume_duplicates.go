@@ -3,7 +3,7 @@ package state
 import (
 	"fmt"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // DuplicateVolumes describes the created volumes that jobs get instead of a host_volume of the same name, by key. A
@@ -26,7 +26,7 @@ func (s *Snapshot) DuplicateVolumes() map[string]VolumeTrouble {
 			continue
 		}
 
-		remedy := "if the host_volume has the data, run " + suggest.Inline("volume delete", v.Namespace, v.Name)
+		remedy := "if the host_volume has the data, run " + wording.InlineCommand("volume delete", v.Namespace, v.Name)
 		if n.HostVolumes[bare].Hides {
 			remedy += " and restart that agent"
 		}

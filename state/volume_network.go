@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/host/netshare"
+	"github.com/drover-io/drover/state/netshare"
 )
 
 // Node attributes about network shares.

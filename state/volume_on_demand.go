@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // NewVolume is like NewPoolVolume, but also returns the directory volume that a request with Create yields. That
@@ -130,8 +130,8 @@ func (s *Snapshot) splitTrouble(o *VolumeOwner) *VolumeTrouble {
 	return &VolumeTrouble{
 		fmt.Sprintf("volume %q has separate data on the nodes %s", o.Name, nodes),
 		fmt.Sprintf("stop its jobs, save each copy with `%s FILE --node NODE`, and choose one with `%s --node NODE`",
-			suggest.Command("volume export", o.Namespace, o.Name),
-			suggest.Command("volume create", o.Namespace, o.Name)),
+			wording.Command("volume export", o.Namespace, o.Name),
+			wording.Command("volume create", o.Namespace, o.Name)),
 	}
 }
 
@@ -195,17 +195,17 @@ func (s *Snapshot) formerDataTrouble(namespace string, r *VolumeRequest, dropped
 			continue
 		}
 
-		remedy := "stop the job, save the files with `" + suggest.Command("volume export", namespace, former) + " FILE`"
+		remedy := "stop the job, save the files with `" + wording.Command("volume export", namespace, former) + " FILE`"
 		if isNew {
 			node := "NODE"
 			if id := s.VolumeNode(formerKey); id != "" {
-				node = suggest.Quote(s.nodeName(id))
+				node = wording.ShellQuote(s.nodeName(id))
 			}
-			remedy += ", run `" + suggest.Command("volume create", namespace, name) + " --node " + node + "`"
+			remedy += ", run `" + wording.Command("volume create", namespace, name) + " --node " + node + "`"
 		}
 		return &VolumeTrouble{fmt.Sprintf("volume %q would lack the data that is in volume %q", name, former),
 			remedy + ", and import those that belong there with `" +
-				suggest.Command("volume import", namespace, name) + " FILE`"}
+				wording.Command("volume import", namespace, name) + " FILE`"}
 	}
 	return nil
 }

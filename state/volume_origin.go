@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // origin returns the Volume.Origin that a request expects, or "" if it accepts any.
@@ -63,7 +63,7 @@ func (s *Snapshot) nameTrouble(key string, r *VolumeRequest) *VolumeTrouble {
 		fmt.Sprintf("volume %q has the data of %s, but is requested for %s", v.Name, describe(v.Origin),
 			describe(r.origin())),
 		"give the latter another name or, if that data is no longer needed, run " +
-			suggest.Inline("volume delete", v.Namespace, v.Name),
+			wording.InlineCommand("volume delete", v.Namespace, v.Name),
 	}
 }
 

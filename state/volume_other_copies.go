@@ -5,7 +5,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // DirectoryCopy is one of Volume.OtherCopies. A node has at most one of a volume.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // VolumeOwner records which namespaces may use a volume of any kind: a created one, a host_volume of agents, or one

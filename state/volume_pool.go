@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
@@ -197,7 +197,7 @@ func (s *Snapshot) PrimaryFault(v *Volume) string {
 // poolTrouble returns why a request for a pool volume cannot be served on a node, or nil. It does not check other
 // writers.
 func (s *Snapshot) poolTrouble(n *Node, v *Volume, r *VolumeRequest) *VolumeTrouble {
-	p, status := v.Pool, suggest.Command("volume status", v.Namespace, v.Name)
+	p, status := v.Pool, wording.Command("volume status", v.Namespace, v.Name)
 	switch m := p.Member(n.ID); {
 	case v.Deleted:
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", v.Name), "wait for the deletion to finish"}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // policyLevel returns the feature level that a policy needs. p may be nil.

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // GrowsVolumes reports whether a new volume without a size is a pool volume on a node, which may be nil. On other nodes

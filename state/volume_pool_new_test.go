@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // describeCapacity returns the kind and the size of a volume.

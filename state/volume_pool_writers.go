@@ -3,7 +3,7 @@ package state
 import (
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // SingletonExcludes reports whether a singleton that makes a request for a volume is its only writer. It is for a pool

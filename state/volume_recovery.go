@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
@@ -40,19 +40,19 @@ func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 	o, v := s.VolumeOwner(key), s.Volume(key)
 	if v != nil && v.Missing {
 		giveUp := " or, if it is permanently lost, run: " +
-			suggest.Command("volume delete --force", v.Namespace, v.Name)
+			wording.Command("volume delete --force", v.Namespace, v.Name)
 		return &VolumeTrouble{fmt.Sprintf("the directory of volume %q is missing on node %s", v.Name,
 			s.nodeName(v.NodeID)), "put it back" + cmp.Or(s.orRecover(v), giveUp)}
 	}
 	if s.awaitsFill(key) {
 		return &VolumeTrouble{fmt.Sprintf("volume %q has not been filled yet", v.Name), "repeat the `drover apply` " +
-			"that created it, or start empty: " + suggest.Command("volume allow-empty", v.Namespace, v.Name)}
+			"that created it, or start empty: " + wording.Command("volume allow-empty", v.Namespace, v.Name)}
 	}
 	if !o.DataLost && !s.awaitsImage(key) {
 		return nil
 	}
 
-	command := func(verb string) string { return suggest.Command("volume "+verb, o.Namespace, o.Name) }
+	command := func(verb string) string { return wording.Command("volume "+verb, o.Namespace, o.Name) }
 	text := fmt.Sprintf("the data of volume %q was lost", o.Name)
 	remedy := "import a backup with `" + command("import") + " FILE`"
 	switch restore := s.RestoreCommand(o.Namespaces()[0], o.Name); {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // Phases of a SnapshotRestore, in order. A restore can be canceled in each of the first three.
@@ -211,5 +211,5 @@ func (s *Snapshot) checkNotHeld(spec *Job) error {
 
 // CancelRestoreCommand returns the command that cancels the volume's SnapshotRestore.
 func (o *VolumeOwner) CancelRestoreCommand() string {
-	return suggest.Command("volume restore --cancel", o.Namespace, o.Name)
+	return wording.Command("volume restore --cancel", o.Namespace, o.Name)
 }

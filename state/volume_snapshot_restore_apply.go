@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/backup/undoname"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // RestoreSnapshots starts a SnapshotRestore that reverts no job. See RegisterJob and RevertStack for those that do.
@@ -53,7 +52,7 @@ func (t *tx) startSnapshotRestore(given *SnapshotRestore, reason string) error {
 	r := *given
 	r.Phase, r.Problem, r.CreateIndex = RestorePreparing, "", t.index
 	r.Generation, r.Started = t.next.Generation(), t.now
-	r.KeepAs = cmp.Or(r.KeepAs, undoname.ForSnapshot(t.next.Date(t.now), t.index))
+	r.KeepAs = cmp.Or(r.KeepAs, UndoNameForSnapshot(t.next.Date(t.now), t.index))
 	if r.Automatic { // the failed version must not become ready in the meantime
 		r.Phase = RestoreStopping
 	}
@@ -358,7 +357,7 @@ func (t *tx) cancelSnapshotRestore(old *SnapshotRestore, reason string, untouche
 		}
 		t.noteReplacement(r.Pending, v.Volume)
 		o := t.next.VolumeOwner(v.Volume)
-		repeat := cmp.Or(r.Repeat, suggest.Command("volume restore", o.Namespace, o.Name, v.Name))
+		repeat := cmp.Or(r.Repeat, wording.Command("volume restore", o.Namespace, o.Name, v.Name))
 		t.setPending(v.Volume, PendingRestore{Snapshot: v.Name, KeepAs: r.KeepAs, Repeat: repeat})
 	}
 

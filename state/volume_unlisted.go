@@ -5,7 +5,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // UnlistedCopies returns those of VolumeOwner.Unlisted that a user can adopt.

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // WritesData reports whether a task of the group mounts one of its volumes for writing. Unlike Writes, it leaves out

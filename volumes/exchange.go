@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/mountsafe"
+	"github.com/drover-io/drover/internal/mountsafe"
 )
 
 // maxReplaced limits the former contents of one directory, which no quota counts.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/host/mountsafe"
+	"github.com/drover-io/drover/internal/mountsafe"
 )
 
 // ErrSource indicates that the source of a copy could not be read to the end. The copy may be retried.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/host/mountsafe"
+	"github.com/drover-io/drover/internal/mountsafe"
 )
 
 // Store manages the volumes in one directory.

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/tier"
-	"github.com/drover-io/drover/trust"
 )
 
 // The whole cluster was off, so the node was never marked down, and gossip reaches it at its new address.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/config"
 )
 
 // offerRenewalInfo makes the CA suggest an hour that starts at the given Unix time, for its first certificate only.

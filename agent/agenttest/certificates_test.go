@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/config"
 )
 
 // rateLimitedCA starts a CA that rejects every order with a Retry-After of 10 minutes. It runs outside the bubble, and

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 const day, year = 24 * time.Hour, 365 * 24 * time.Hour

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/machineid"
+	"github.com/drover-io/drover/nodes/machineid"
 	"github.com/drover-io/drover/state"
 )
 

@@ -19,18 +19,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/server"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apply/git/gitleader"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/e2e/csiplugin"
-	"github.com/drover-io/drover/internal/gittools"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/testing/alertsink"
 	"github.com/drover-io/drover/internal/testing/simnet"
-	"github.com/drover-io/drover/internal/timeskip"
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // Options configures a test cluster.
@@ -68,7 +68,7 @@ type Cluster struct {
 	admin *simnet.Host
 	acme  config.ACME // of a secure cluster
 
-	git func(*Node) gittools.Tools // replaces git, apply and the forge; may be nil
+	git func(*Node) gitleader.Tools // replaces git, apply and the forge; may be nil
 }
 
 // Node is a simulated host and the agent that runs on it.
@@ -103,7 +103,7 @@ type Node struct {
 	installer upgrade.Installer // nil refuses upgrades
 	location  site.Location     // as configured
 
-	skipTime atomic.Pointer[timeskip.Func] // of the agent's latest term as the leader
+	skipTime atomic.Pointer[server.TimeSkipper] // of the agent's latest term as the leader
 }
 
 // New creates a cluster and starts its agents, unless o.Idle is set. It must be called inside a synctest bubble.
@@ -278,9 +278,9 @@ func (n *Node) TryStart() error {
 	n.done = make(chan error, 1)
 	done := n.done
 	if n.c.git != nil {
-		ctx = gittools.NewContext(ctx, n.c.git(n))
+		ctx = gitleader.WithTools(ctx, n.c.git(n))
 	}
-	ctx = timeskip.WithReceiver(ctx, func(skip timeskip.Func) { n.skipTime.Store(&skip) })
+	ctx = server.WithTimeSkipReceiver(ctx, func(skip server.TimeSkipper) { n.skipTime.Store(&skip) })
 	n.wg.Go(func() { done <- a.Run(ctx) })
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/state"
 )

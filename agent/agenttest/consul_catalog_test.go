@@ -15,13 +15,13 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/api/acl"
-	"github.com/drover-io/drover/internal/health/nodeattr"
+	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func catalogTransport(from *simnet.Host, to *Node) http.RoundTripper {

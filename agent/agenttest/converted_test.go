@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/nodeattr"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func TestDisableRemoteExec(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/state"
 )
 

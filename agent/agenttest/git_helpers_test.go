@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/forge"
-	"github.com/drover-io/drover/internal/gitapply"
-	"github.com/drover-io/drover/internal/gitfetch"
-	"github.com/drover-io/drover/internal/gittools"
+	"github.com/drover-io/drover/apply/git/forge"
+	"github.com/drover-io/drover/apply/git/gitapply"
+	"github.com/drover-io/drover/apply/git/gitfetch"
+	"github.com/drover-io/drover/apply/git/gitleader"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -105,8 +105,8 @@ func (g *mockGit) once(stored bool, f func(context.Context, mockRun) error) {
 	})
 }
 
-func (g *mockGit) tools(n *Node) gittools.Tools {
-	return gittools.Tools{
+func (g *mockGit) tools(n *Node) gitleader.Tools {
+	return gitleader.Tools{
 		Head: g.readHead, Fetch: g.fetch, Post: g.post,
 		Apply: func(ctx context.Context, req gitapply.Request) gitapply.Result { return g.apply(ctx, n, req) },
 		Listen: func(ctx context.Context, _ string) (net.Listener, error) {

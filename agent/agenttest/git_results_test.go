@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/gitapply"
+	"github.com/drover-io/drover/apply/git/gitapply"
 	"github.com/drover-io/drover/state"
 )
 

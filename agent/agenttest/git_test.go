@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/gitfetch"
+	"github.com/drover-io/drover/apply/git/gitfetch"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/multiplex"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/internal/multiplex"
 	"github.com/drover-io/drover/internal/testing/tier"
-	"github.com/drover-io/drover/trust"
 )
 
 func TestFrozenServerGetsNoBurstOfHandshakes(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/state"
 )
 

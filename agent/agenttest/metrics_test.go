@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/metrics"
 )
 
 // scrapeResult holds the kind and the label names of each metric that an agent exposes to Prometheus.

@@ -16,10 +16,10 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/regioncert"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // withTwoRegions runs a test with the unpaired regions eu, whose other nodes are not started, and us, of one server.
@@ -333,17 +333,17 @@ func TestPeerGetsOnlyExports(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		issue := func(role regioncert.Role, region string) regioncert.Credentials {
-			private, public, _ := regioncert.NewKey()
-			issuer := regioncert.Issuer{Certificate: keys.Authority.Certificate, Key: keys.Authority.Key}
-			chain, err := issuer.Issue(regioncert.Identity{Role: role, Region: region, NodeID: "n"}, public, time.Now())
+		issue := func(role regions.Role, region string) regions.Credentials {
+			private, public, _ := regions.NewKey()
+			issuer := regions.CertIssuer{Certificate: keys.Authority.Certificate, Key: keys.Authority.Key}
+			chain, err := issuer.Issue(regions.Identity{Role: role, Region: region, NodeID: "n"}, public, time.Now())
 			if err != nil {
 				t.Fatal(err)
 			}
-			return regioncert.Credentials{Key: private, Chain: chain}
+			return regions.Credentials{Key: private, Chain: chain}
 		}
 
-		succeeds := func(with regioncert.Credentials, path string) bool {
+		succeeds := func(with regions.Credentials, path string) bool {
 			cert, certErr := with.TLS()
 			raw, err := us.Nodes[0].Host.Dial(t.Context(), "10.0.0.1:4647")
 			if err != nil || certErr != nil {
@@ -358,14 +358,14 @@ func TestPeerGetsOnlyExports(t *testing.T) {
 		}
 
 		const exports = "/v1/region/exports"
-		reader := issue(regioncert.Reader, "us")
+		reader := issue(regions.Reader, "us")
 		if !succeeds(reader, exports) {
 			t.Error("the leader of us cannot read the exports")
 		}
 
-		others := map[string]regioncert.Credentials{
+		others := map[string]regions.Credentials{
 			"a server":  {Key: keys.Key, Chain: [][]byte{keys.Certificate, keys.Authority.Certificate}},
-			"a gateway": issue(regioncert.Gateway, "us"), "a reader of eu": issue(regioncert.Reader, "eu"),
+			"a gateway": issue(regions.Gateway, "us"), "a reader of eu": issue(regions.Reader, "eu"),
 		}
 		for name, with := range others {
 			if succeeds(with, exports) || succeeds(with, "/v1/jobs") {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/metrics/usage"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/usage"
 )
 
 // sizedJob is the job "web" in a cluster, with one task whose memory usage the test controls.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/tier"

@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/internal/callback"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/testing/simnet"
+	"github.com/drover-io/drover/network/sites/callback"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state/site"
 )
 
 const firstPeerAddr = firstPublicAddress + ":4647"

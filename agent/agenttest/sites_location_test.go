@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 func TestSitesGiveClientsPublicAddresses(t *testing.T) {

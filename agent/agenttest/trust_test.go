@@ -15,9 +15,9 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // secureCluster is a secure cluster. The first agent bootstraps it, and the others join with an invitation.

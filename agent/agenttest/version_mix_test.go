@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/tier"
-	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // TestLastingVersionMix checks the warning about a dedicated server and a worker that run different versions.
@@ -34,7 +34,7 @@ func TestLastingVersionMix(t *testing.T) {
 		server.Version, worker.Version = "2.0.0", "1.0.0"
 		server.Start()
 		worker.Start()
-		if got := warningAfter(versionmix.Grace - time.Minute); got != "" {
+		if got := warningAfter(upgrade.MixGrace - time.Minute); got != "" {
 			t.Errorf("early warning: %s", got)
 		}
 

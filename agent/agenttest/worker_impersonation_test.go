@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // certifiedHosts returns the hosts in a certificate, except for loopback.

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/upgrade"
+	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // workerCluster is a secure cluster of two servers and two workers. The tests use the key of the worker named thief.

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 )
 
 // yearCA is an ACME server that issues certificates for 90 days from the true date, without challenges. It runs outside

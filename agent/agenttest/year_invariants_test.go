@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // settle waits until all invariants hold, without skipping time. A wrong run or a vanished failure ends the test at

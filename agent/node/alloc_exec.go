@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime"
 )

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/runtime"
 )
 

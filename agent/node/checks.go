@@ -15,10 +15,10 @@ import (
 	"syscall"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/checks"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/checks"
 	"github.com/drover-io/drover/state"
 )
 

@@ -12,25 +12,25 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/metrics"
-	"github.com/drover-io/drover/agent/node/internal/images"
-	"github.com/drover-io/drover/agent/node/internal/logexport"
-	"github.com/drover-io/drover/agent/node/internal/netsync"
-	"github.com/drover-io/drover/agent/node/internal/poolvol"
-	"github.com/drover-io/drover/agent/node/internal/shares"
-	"github.com/drover-io/drover/agent/node/internal/voldata"
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/checks"
-	"github.com/drover-io/drover/csi"
-	"github.com/drover-io/drover/csi/manager"
-	"github.com/drover-io/drover/internal/backup/restic"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/api/peers"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/backup/backupnode"
+	"github.com/drover-io/drover/backup/restic"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/images/imagenode"
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/logs/logexport"
+	"github.com/drover-io/drover/metrics"
+	"github.com/drover-io/drover/network/netnode"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/checks"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/csi"
+	"github.com/drover-io/drover/volumes/csi/csinode"
+	"github.com/drover-io/drover/volumes/pool/poolnode"
+	"github.com/drover-io/drover/volumes/shares"
 )
 
 // fingerprintInterval is how often the node is fingerprinted.
@@ -91,19 +91,19 @@ type Client struct {
 	log           hclog.Logger
 	restic        restic.Finder
 	drivers       map[string]runtime.Driver
-	cpusets       *runtime.Cpusets // nil if the node cannot reserve cores
-	images        *images.Manager  // nil if no driver stores images
+	cpusets       *runtime.Cpusets   // nil if the node cannot reserve cores
+	images        *imagenode.Manager // nil if no driver stores images
 	volumes       *volumeManager
-	pool          *poolvol.Manager
-	volumeData    *voldata.Manager
-	backups       *voldata.Backups
-	pods          *netsync.Pods // nil on simulated nodes
-	edge          *netsync.Edge // nil if the node runs no containers
+	pool          *poolnode.Manager
+	volumeData    *backupnode.Manager
+	backups       *backupnode.Backups
+	pods          *netnode.Pods // nil on simulated nodes
+	edge          *netnode.Edge // nil if the node runs no containers
 	table         *Table
 	routing       routing
 	logsRestored  chan struct{} // closed by copyLogs
 	logForwarder  *logexport.Forwarder
-	csi           *manager.Manager
+	csi           *csinode.Manager
 	closers       []func() error
 	prober        *prober
 	watchdog      runtime.Watchdog // nil if the node cannot run singletons
@@ -171,9 +171,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c.volumes.allocDir = c.runner.AllocDir
 	c.volumes.inUse = c.runner.WrittenVolumes
 	c.volumes.changed = c.LookAgain
-	c.volumeData = &voldata.Manager{Pools: c.pool, Store: c.volumes.store, NamedPath: c.dockerVolume,
+	c.volumeData = &backupnode.Manager{Pools: c.pool, Store: c.volumes.store, NamedPath: c.dockerVolume,
 		InUse: c.runner.WrittenVolumes, Log: c.volumes.log}
-	c.backups = c.volumeData.OpenBackups(voldata.BackupConfig{Dir: filepath.Join(cfg.DataDir, "volumes", "backup"),
+	c.backups = c.volumeData.OpenBackups(backupnode.BackupConfig{Dir: filepath.Join(cfg.DataDir, "volumes", "backup"),
 		Mounts: os.Geteuid() == 0 && cfg.Simulated == nil, Server: cfg.Peers.To, Changed: c.LookAgain,
 		Pause: c.runner.PauseWriters})
 	c.openTable()

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/csi"
-	"github.com/drover-io/drover/csi/manager"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/csi"
+	"github.com/drover-io/drover/volumes/csi/csinode"
 )
 
 // claimTimeout limits a request for a claim, during which the leader waits for the volume to be attached.
@@ -20,7 +20,7 @@ func (c *Client) openCSI() (err error) {
 	if host == nil {
 		host = &csi.LocalHost{}
 	}
-	c.csi, err = manager.Open(manager.Config{
+	c.csi, err = csinode.Open(csinode.Config{
 		Dir: filepath.Join(c.cfg.DataDir, "client", "csi"), BootID: c.cfg.BootID, Host: host, Claim: c.claimCSIVolume,
 		Released: c.csiVolumeReleased, Changed: c.LookAgain, Logger: c.log.Named("csi"),
 	})
@@ -45,7 +45,7 @@ func (c *Client) csiVolumeReleased(ctx context.Context, use runtime.VolumeUse) b
 	return err == nil && resp.Released
 }
 
-func (c *Client) claimCSIVolume(ctx context.Context, use runtime.VolumeUse) (manager.Claim, error) {
+func (c *Client) claimCSIVolume(ctx context.Context, use runtime.VolumeUse) (csinode.Claim, error) {
 	var req api.CSIMountRequest
 	if s := c.csi.Stats(use); s.Bytes.Total > 0 {
 		req.Usage = &api.CSIUsage{UsedBytes: s.Bytes.Used, TotalBytes: s.Bytes.Total, UsedInodes: s.Inodes.Used,
@@ -54,9 +54,9 @@ func (c *Client) claimCSIVolume(ctx context.Context, use runtime.VolumeUse) (man
 
 	resp, err := c.requestCSIMount(ctx, use, req)
 	if err != nil {
-		return manager.Claim{}, err
+		return csinode.Claim{}, err
 	}
-	return manager.Claim{Mount: resp.Mount, Waiting: resp.Waiting, Refused: resp.Refused}, nil
+	return csinode.Claim{Mount: resp.Mount, Waiting: resp.Waiting, Refused: resp.Refused}, nil
 }
 
 // CallCSI makes one of the leader's calls to a controller plugin on this node.

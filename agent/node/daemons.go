@@ -5,11 +5,11 @@ import (
 	"os"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/runtime/watchdog"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // daemonInterval is how often the daemons that outlive the agent are checked.

@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/runtime/containerd"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/state"
 )
 

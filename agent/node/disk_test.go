@@ -4,9 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
 )

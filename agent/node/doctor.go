@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"path/filepath"
 
-	"github.com/drover-io/drover/internal/network/hostports"
-	"github.com/drover-io/drover/internal/network/podprobe"
 	"github.com/drover-io/drover/network/edge"
+	"github.com/drover-io/drover/network/hostports"
+	"github.com/drover-io/drover/network/podprobe"
 	"github.com/drover-io/drover/state"
 )
 

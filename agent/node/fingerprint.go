@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/agent/node/internal/netsync"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/health/nodeattr"
+	"github.com/drover-io/drover/network/netnode"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // fingerprintTimeout limits one fingerprint of the drivers. The first one includes starting the embedded containerd.
@@ -71,7 +71,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	}
 	switch {
 	case c.cfg.Simulated != nil:
-		node.MTU = netsync.DefaultMTU
+		node.MTU = netnode.DefaultMTU
 		// A simulated container driver can also stand for the pod network's encryption.
 		if pods, ok := c.cfg.Simulated["containerd"].(interface{ NetKey() string }); ok {
 			node.NetKey = pods.NetKey()

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/host/addrwatch"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/nodes/addrwatch"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // hostNetworks returns this node's address in each configured host network. The network "loopback" is added unless the

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/host/addrwatch"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/nodes/addrwatch"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 func TestAddressesIn(t *testing.T) {

@@ -10,15 +10,15 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // resolveTimeout limits tag resolution, so that an unreachable registry does not block job submission.

@@ -3,18 +3,18 @@ package node
 import (
 	"context"
 
-	"github.com/drover-io/drover/agent/node/internal/images"
+	"github.com/drover-io/drover/images/imagenode"
 	"github.com/drover-io/drover/runtime"
 )
 
 // openImages returns a manager for the driver that stores images, or nil if there is no such driver.
-func (c *Client) openImages() *images.Manager {
+func (c *Client) openImages() *imagenode.Manager {
 	for _, d := range c.drivers {
 		store, ok := d.(runtime.ImageStore)
 		if !ok {
 			continue
 		}
-		return images.New(store, images.Config{
+		return imagenode.New(store, imagenode.Config{
 			NodeID:    c.cfg.NodeID,
 			NodeName:  c.cfg.Name,
 			Site:      c.cfg.Site,

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/network/hostports"
 )
 
 // ForeignPorts returns the ports that the node leaves to other programs.

@@ -9,10 +9,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/logs/logcopy"
-	"github.com/drover-io/drover/internal/logs/tasklog"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 const (
@@ -218,7 +217,7 @@ func (l *taskLines) fill(ctx context.Context) error {
 				l.lines = append(l.lines, api.LogLine{
 					Time: line.Time, Approximate: line.Approximate, Alloc: l.alloc, Task: l.task,
 					Stream: line.Stream.String(), Line: string(line.Text), Offset: line.End,
-					Raw: logcopy.NewLine(line, starts[line.Stream]).Raw(),
+					Raw: tasklog.NewCopiedLine(line, starts[line.Stream]).Raw(),
 				})
 			}
 			starts[line.Stream] = line.End

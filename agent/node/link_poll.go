@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/agent/node/internal/scrape"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/autoscale/load"
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -90,7 +90,7 @@ func (c *Client) readMetric(ctx context.Context, a runtime.Local, m *state.Scali
 		addr, err = checkAddr(ports, m.PortLabel, c.probeIP(a.Alloc, a.Group, ""))
 	}
 	if err == nil {
-		reading.Value, reading.Counter, err = scrape.Read(ctx, c.cfg.Dial, addr, m)
+		reading.Value, reading.Counter, err = load.Scrape(ctx, c.cfg.Dial, addr, m)
 	}
 	if err != nil {
 		reading.Error = err.Error()

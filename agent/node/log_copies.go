@@ -8,14 +8,14 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/agent/node/internal/logsend"
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/logs/tasklog"
+	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/logs/logsend"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/tasklog"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // idleLogPeriods is the number of lease periods after which a node without new output checks its copies.

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"path/filepath"
 
-	"github.com/drover-io/drover/agent/node/internal/logexport"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/logs/logexport"
 	"github.com/drover-io/drover/state"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-io/drover/agent/metrics"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/metrics"
 )
 
 // registerGauges registers the metrics that are computed on each scrape.

@@ -20,17 +20,17 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/agent/node/internal/reach"
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/checks"
+	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/network/netdiff"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
+	"github.com/drover-io/drover/network/reach"
+	"github.com/drover-io/drover/runtime/checks"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
+	"github.com/drover-io/drover/status/netview"
 )
 
 const (
@@ -217,7 +217,7 @@ func (t *Table) applyUpdate(u *state.NetUpdate) {
 	t.dead = nil
 	if u != nil {
 		next, same := t.received.With(u)
-		t.restartDigest = netdiff.RestartDigest(t.received, t.restartDigest, next)
+		t.restartDigest = netview.RestartDigest(t.received, t.restartDigest, next)
 		same = same && t.restartDigest == u.RestartDigest
 		same = same && (u.ImpairedDigest == 0 || u.ImpairedDigest == next.ImpairedDigest())
 		t.received = next

@@ -17,12 +17,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/condition"
+	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // TestEmptyResponseSetsNoTable covers a server that has just started and sends no table to a node that has no cached

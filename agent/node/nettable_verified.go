@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/agent/node/internal/reach"
+	"github.com/drover-io/drover/network/reach"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,19 +7,19 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/node/internal/netsync"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
+	"github.com/drover-io/drover/network/netnode"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // openPods opens the pod network. It is closed with the client.
-func (c *Client) openPods() *netsync.Pods {
+func (c *Client) openPods() *netnode.Pods {
 	dir := filepath.Join(c.cfg.DataDir, "client")
-	pods := netsync.OpenPods(netsync.PodsConfig{
+	pods := netnode.OpenPods(netnode.PodsConfig{
 		NodeID:           c.cfg.NodeID,
 		DataDir:          c.cfg.DataDir,
 		HostIP:           c.cfg.HostIP,
@@ -40,11 +40,11 @@ func (c *Client) openPods() *netsync.Pods {
 }
 
 // openEdge prepares the edge process without starting it. It returns nil if this node cannot run containers.
-func (c *Client) openEdge() *netsync.Edge {
+func (c *Client) openEdge() *netnode.Edge {
 	if _, ok := c.drivers["containerd"]; !ok || c.pods == nil {
 		return nil
 	}
-	return netsync.OpenEdge(c.pods, netsync.EdgeConfig{
+	return netnode.OpenEdge(c.pods, netnode.EdgeConfig{
 		NodeID:            c.cfg.NodeID,
 		NodeName:          c.cfg.Name,
 		DataDir:           c.cfg.DataDir,
@@ -64,7 +64,7 @@ func (c *Client) watchEdge(ctx context.Context) error {
 	const interval = 5 * time.Second
 	for pause.Aligned(ctx, interval) == nil {
 		err := condition.Failure(c.edge.AccessLogProblem())
-		condition.Observe(ctx, state.ConditionAccessLogFailing, netsync.AccessLog, err)
+		condition.Observe(ctx, state.ConditionAccessLogFailing, netnode.AccessLog, err)
 		c.observeAll(ctx, state.ConditionTrafficLimited, c.edge.LimitsReached())
 
 		gateway := map[string]error{}
@@ -79,7 +79,7 @@ func (c *Client) watchEdge(ctx context.Context) error {
 
 // AccessLog opens the node's ingress access log.
 func (c *Client) AccessLog() (*os.File, error) {
-	return os.Open(filepath.Join(c.cfg.DataDir, netsync.AccessLog))
+	return os.Open(filepath.Join(c.cfg.DataDir, netnode.AccessLog))
 }
 
 // NamesProblem returns why DNS resolution fails on this node, or "" if it works or is not needed.

@@ -10,10 +10,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/health/nodeattr"
-	"github.com/drover-io/drover/internal/host/proctree"
-	"github.com/drover-io/drover/internal/upgrade"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/runtime/containerd/companion"
+	"github.com/drover-io/drover/state/nodeattr"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // outdatedHelpers tracks the shims, init processes and terminal loggers that run another build than the agent. They are
@@ -26,7 +26,7 @@ type outdatedHelpers struct {
 // find looks for the helpers that earlier agents have started.
 func (o *outdatedHelpers) find() {
 	found, builds := map[int]string{}, buildCache{}
-	for _, pid := range proctree.All() {
+	for _, pid := range proc.All() {
 		if id := helperAlloc(pid); id != "" && builds.differs(fmt.Sprintf("/proc/%d/exe", pid)) {
 			found[pid] = id
 		}

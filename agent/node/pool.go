@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/drover-io/drover/agent/node/internal/poolvol"
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
+	"github.com/drover-io/drover/volumes/pool/poolnode"
 )
 
 func (c Config) poolConfig() pool.Config {
@@ -26,7 +26,7 @@ func (c Config) poolConfig() pool.Config {
 func (c *Client) openPool(ctx context.Context) (err error) {
 	cfg := c.cfg.poolConfig()
 	cfg.Trash = new(c.volumes.trash.bins())
-	c.pool, err = poolvol.Open(ctx, poolvol.Config{
+	c.pool, err = poolnode.Open(ctx, poolnode.Config{
 		Deleted: c.deletedVolumes,
 		Pool:    cfg, UsesFile: filepath.Join(c.cfg.DataDir, "client", "pool-mounts.json"),
 		NodeID: c.cfg.NodeID, Peers: c.peers, Logger: c.log,
@@ -41,13 +41,13 @@ func (c *Client) openPool(ctx context.Context) (err error) {
 	return err
 }
 
-func (c *Client) poolSession() (poolvol.Session, bool) {
+func (c *Client) poolSession() (poolnode.Session, bool) {
 	if !c.hasPolled() || c.pollCtx.Err() != nil {
-		return poolvol.Session{}, false
+		return poolnode.Session{}, false
 	}
 	_, leader := c.Leader()
 	servers := peers.LeaderFirst(leader, c.cfg.Servers())
-	return poolvol.Session{ClusterID: c.agent.ClusterID(), Boot: c.agent.Boot(), Servers: servers}, true
+	return poolnode.Session{ClusterID: c.agent.ClusterID(), Boot: c.agent.Boot(), Servers: servers}, true
 }
 
 // SendPoolDelta writes the blocks of a pool volume that a replica lacks.

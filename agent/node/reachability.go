@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/node/internal/reach"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/network/halfopen"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/network"
+	"github.com/drover-io/drover/network/reach"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // pathInterval is the time between two rounds of probes of the pod network.
@@ -111,7 +111,7 @@ func (c *Client) probePaths(ctx context.Context, t *state.NetTable, counts map[i
 
 // routeLoop maintains the condition RouteFailing.
 func (c *Client) routeLoop(ctx context.Context) error {
-	routes := reach.Routes{NodeID: c.cfg.NodeID, Dial: halfopen.Dial}
+	routes := reach.Routes{NodeID: c.cfg.NodeID, Dial: network.DialHalfOpen}
 	if c.pods == nil {
 		routes.Dial = c.cfg.Dial
 	}

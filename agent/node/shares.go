@@ -7,12 +7,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/drover-io/drover/agent/node/internal/shares"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/host/netshare"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/volumes/sharemount"
+	"github.com/drover-io/drover/state/netshare"
+	"github.com/drover-io/drover/volumes/shares"
+	"github.com/drover-io/drover/volumes/shares/sharemount"
 )
 
 // openShares opens the backend for NFS and SMB volumes.

@@ -13,10 +13,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/agent/node/internal/netsync"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
+	"github.com/drover-io/drover/network/netnode"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/runtime/exec"
@@ -89,7 +89,7 @@ func (c Config) takeInventory(ctx context.Context) (*inventory, error) {
 	}
 	paths := inv.Paths
 	if s.nodeID != "" {
-		paths = append(paths, filepath.Join(netsync.PodsDir, s.nodeID))
+		paths = append(paths, filepath.Join(netnode.PodsDir, s.nodeID))
 	}
 	mounts, err := dataMountTraces(c.DataDir)
 	if err != nil {
@@ -208,7 +208,7 @@ func (c *Client) removeTraces(ctx context.Context) error {
 				_ = t.Remove(ctx) // fails if another agent has started to use it
 			}
 		}
-		for _, dir := range []string{netsync.PodsDir, filepath.Join(runDir, "netns"), runDir} {
+		for _, dir := range []string{netnode.PodsDir, filepath.Join(runDir, "netns"), runDir} {
 			_ = os.Remove(dir) // fails if another agent has started to use it
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/host/mountsafe"
+	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
 )
@@ -155,7 +155,7 @@ func (s *inventory) addProcesses(dataDir string, all []process) {
 		case p.dataDir != dataDir && !sameFile(p.dataDir, dataDir):
 			if !slices.ContainsFunc(s.others, func(t Trace) bool { return t.Name == p.dataDir }) {
 				s.others = append(s.others, keptTrace(KindOtherAgent, p.dataDir,
-					"stop it, and run `"+suggest.Command("uninstall --data-dir", "", p.dataDir)+"`"))
+					"stop it, and run `"+wording.Command("uninstall --data-dir", "", p.dataDir)+"`"))
 			}
 		case p.role == roleEdge:
 			s.own = append(s.own, Trace{Kind: "daemon", Name: roleEdge, Remove: p.kill})

@@ -14,12 +14,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/host/diskspace"
-	"github.com/drover-io/drover/internal/host/trash"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 	"github.com/drover-io/drover/volumes"
+	"github.com/drover-io/drover/volumes/trash"
 )
 
 const (

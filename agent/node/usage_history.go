@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/metrics/usage"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/usage"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // history records the resource usage of tasks and of the node. A task's series is named "<alloc>/<task>", and the

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/usage"
+	"github.com/drover-io/drover/metrics/usage"
 )
 
 // JobUsage returns this node's part of a job's history.

@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/network/proxy"
-	"github.com/drover-io/drover/usage"
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/metrics/usage"
 )
 
 // The node's clock is 100 s behind, and its samples drift across a multiple of the step.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/network/proxy"
-	"github.com/drover-io/drover/usage"
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/metrics/usage"
 )
 
 // requestSeries names the series of a service's ingress requests. It cannot collide with that of a task.

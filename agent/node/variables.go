@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/task/templates"
+	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

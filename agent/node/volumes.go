@@ -14,9 +14,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/api/peers"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd"

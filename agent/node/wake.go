@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/state"
 )
 

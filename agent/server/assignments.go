@@ -2,8 +2,8 @@ package server
 
 import (
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/task/imagevolume"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/imagevolume"
 )
 
 // assignments returns a node's allocation assignments from one snapshot. If the request has an index, it returns the

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/agent/audit"
-	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/auth/audit"
+	"github.com/drover-io/drover/backup/backupleader"
 	"github.com/drover-io/drover/internal/panics"
 )
 
@@ -62,14 +62,14 @@ func (s *Server) ReadAudit(ctx context.Context, req api.AuditRequest, all bool) 
 func (s *Server) ExportAudit(w io.Writer) error { return s.auditLog.Export(w) }
 
 // auditLogs returns the audit logs of the voters, by their IDs.
-func (s *Server) auditLogs() map[string]offsite.AuditLog {
-	logs := map[string]offsite.AuditLog{}
+func (s *Server) auditLogs() map[string]backupleader.AuditLog {
+	logs := map[string]backupleader.AuditLog{}
 	for id, addr := range s.voters() {
-		logs[id] = offsite.AuditLog{Export: s.peers.Server(addr).ExportAuditHere}
+		logs[id] = backupleader.AuditLog{Export: s.peers.Server(addr).ExportAuditHere}
 	}
 
 	local := func(_ context.Context, w io.Writer) error { return s.ExportAudit(w) }
-	logs[s.cfg.NodeID] = offsite.AuditLog{Local: true, Export: local}
+	logs[s.cfg.NodeID] = backupleader.AuditLog{Local: true, Export: local}
 	return logs
 }
 

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/agent/server/internal/load"
-	"github.com/drover-io/drover/agent/server/internal/offsite"
-	"github.com/drover-io/drover/agent/server/internal/pools"
-	"github.com/drover-io/drover/internal/backup/imagebackup"
-	"github.com/drover-io/drover/internal/imageprune"
+	"github.com/drover-io/drover/autoscale"
+	"github.com/drover-io/drover/autoscale/load"
+	"github.com/drover-io/drover/backup/backupleader"
+	"github.com/drover-io/drover/backup/imagebackup"
+	"github.com/drover-io/drover/images/imageprune"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
-	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool/poolleader"
 )
 
 // scalingLoads is the autoscaler's view of each group after a round. A published value is never modified.
@@ -140,8 +140,8 @@ func (s *Server) overview(
 	}
 	problems = append(problems, s.clockProblems()...)
 	problems = append(problems, s.verticalProblems(visible)...)
-	problems = append(problems, pools.NameConflicts(snap, s.orphans(snap), visible)...)
-	problems = append(problems, offsite.Problems(snap, visible, s.Date())...)
+	problems = append(problems, poolleader.NameConflicts(snap, s.orphans(snap), visible)...)
+	problems = append(problems, backupleader.Problems(snap, visible, s.Date())...)
 
 	out := sched.OverviewWith(snap, cluster, visible, now, problems)
 	out.Warnings = append(out.Warnings, s.orphanWarning(snap, visible)...)
@@ -152,7 +152,7 @@ func (s *Server) overview(
 	}
 	out.Warnings = append(out.Warnings, imageprune.Warnings(snap)...)
 	out.Warnings = append(out.Warnings, imagebackup.LostWarnings(snap)...)
-	out.Warnings = append(out.Warnings, offsite.Warnings(snap, visible, s.Date())...)
+	out.Warnings = append(out.Warnings, backupleader.Warnings(snap, visible, s.Date())...)
 	out.Warnings = append(out.Warnings, s.versionWarnings(snap)...)
 	return out
 }

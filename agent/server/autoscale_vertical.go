@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/agent/server/internal/load"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/autoscale"
+	"github.com/drover-io/drover/autoscale/load"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/agent/config"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/ingress/acme"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
-	"github.com/drover-io/drover/trust/acme"
 )
 
 const maxCredentialBytes = 16 << 10

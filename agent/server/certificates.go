@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/internal/cause"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/ingress/acme"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
-	"github.com/drover-io/drover/trust/acme"
+	"github.com/drover-io/drover/state/cause"
 )
 
 const (

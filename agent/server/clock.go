@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // clusterClock provides cluster time on the leader: the newest timestamp in the state at the start of the term plus the
@@ -176,7 +176,7 @@ func (t *term) recordTime(ctx context.Context) error {
 	return err
 }
 
-// skipTime implements timeskip.Func.
+// skipTime implements TimeSkipper.
 func (t *term) skipTime(ctx context.Context, d time.Duration) error {
 	t.clock.advance(t.clock.Now() + int64(d))
 	t.notifyDateMoved()

@@ -3,16 +3,16 @@ package server
 import (
 	"context"
 
-	"github.com/drover-io/drover/agent/server/internal/csicontrol"
-	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/volumes/csi"
+	"github.com/drover-io/drover/volumes/csi/csileader"
 )
 
 // manageCSIVolumes creates, attaches, detaches and deletes CSI volumes until ctx is canceled.
 func (t *term) manageCSIVolumes(ctx context.Context) error {
-	return csicontrol.Run(ctx, csicontrol.Config{
+	return csileader.Run(ctx, csileader.Config{
 		Store: t.s.store, Term: t.number, Now: t.clock.Now, Dial: t.s.dialController, Open: trust.Open,
 		Log: t.log.Named("csi"),
 		Commit: func(ctx context.Context, cmd state.Command) error {
@@ -28,4 +28,4 @@ func (s *Server) dialController(task *state.CSIPluginTask) csi.Controller {
 }
 
 // CSISnapshots returns the client for the snapshot calls of CSI plugins.
-func (s *Server) CSISnapshots() apiserver.CSISnapshots { return csicontrol.Dialer(s.dialController) }
+func (s *Server) CSISnapshots() apiserver.CSISnapshots { return csileader.Dialer(s.dialController) }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 // duplicateLifetime is how long a copy is reported after its last attempt to start.

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/gossip"
 	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/metrics"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state/site"
 )
 
 // A worker reports its own name and addresses. This file checks these claims before the cluster relies on them.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/api/imageshare"
 	"github.com/drover-io/drover/internal/pause"
 )
 

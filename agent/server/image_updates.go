@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"github.com/drover-io/drover/internal/imageupdate"
+	"github.com/drover-io/drover/images/imageupdate"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // keyRotationGrace is how long a node may be unreachable before a key rotation proceeds without it. The node gets the

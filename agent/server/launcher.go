@@ -6,10 +6,10 @@ import (
 	"maps"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/memsize"
+	"github.com/drover-io/drover/internal/sizeof"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // recountInterval is how long a count of a namespace's job memory is used.
@@ -39,7 +39,7 @@ func (l *launcher) launches(snap *state.Snapshot, now, date int64) (cmds []state
 		batch, _ := cmd.(state.LaunchJobs)
 		for _, launch := range batch.Launches {
 			if room := l.counts[launch.Namespace]; room != nil {
-				room.bytes -= memsize.Of(snap.Job(launch.Namespace, launch.JobID))
+				room.bytes -= sizeof.Value(snap.Job(launch.Namespace, launch.JobID))
 			}
 		}
 	}

@@ -12,17 +12,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/server/internal/fencing"
-	"github.com/drover-io/drover/agent/server/internal/gitsync"
-	"github.com/drover-io/drover/agent/server/internal/imagedir"
-	"github.com/drover-io/drover/agent/server/internal/liveness"
-	"github.com/drover-io/drover/agent/server/internal/offsite"
-	"github.com/drover-io/drover/agent/server/internal/pools"
-	"github.com/drover-io/drover/agent/server/internal/renewal"
-	"github.com/drover-io/drover/agent/server/internal/upgrades"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/timeskip"
+	"github.com/drover-io/drover/apply/git/gitleader"
+	"github.com/drover-io/drover/backup/backupleader"
+	"github.com/drover-io/drover/images/imageleader"
+	"github.com/drover-io/drover/ingress/acme"
+	"github.com/drover-io/drover/nodes/liveness"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
+	"github.com/drover-io/drover/upgrade/upgradeleader"
+	"github.com/drover-io/drover/volumes/pool/poolleader"
 )
 
 // term holds the leader's state for one Raft term. It is published once the term's Lead entry is applied, and discarded
@@ -33,16 +31,16 @@ type term struct {
 	log              hclog.Logger
 	clock            *clusterClock
 	leases           *liveness.Leases
-	fencing          *fencing.Table
+	fencing          *liveness.SingletonLeases
 	detector         *liveness.FailureDetector
 	scheduler        *scheduler
 	algorithm        string // applies if the cluster stores no scheduler configuration
-	pools            *pools.Tracker
-	images           imagedir.Directory
-	renewals         renewal.Schedule
-	offsite          *offsite.Service
-	upgrades         *upgrades.Controller
-	sources          *gitsync.Controller
+	pools            *poolleader.Tracker
+	images           imageleader.Directory
+	renewals         acme.RenewalSchedule
+	offsite          *backupleader.Service
+	upgrades         *upgradeleader.Controller
+	sources          *gitleader.Controller
 	reports          chan reportCall
 	pendingAllocs    atomic.Int64  // allocations in uncommitted reports
 	seenGeneration   atomic.Uint64 // see noteGeneration
@@ -82,7 +80,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 		number: number, s: s, log: s.log.Named("leader").With("term", number),
 		clock: clock, leases: liveness.NewLeases(time.Now()), reports: make(chan reportCall, 1024),
 		levels: newFeatureLevels(), waking: make(chan struct{}, 1), dateMoved: make(chan struct{}, 1),
-		done: make(chan struct{}), pools: pools.NewTracker(), algorithm: s.initialAlgorithm(snap),
+		done: make(chan struct{}), pools: poolleader.NewTracker(), algorithm: s.initialAlgorithm(snap),
 	}
 	t.detector = liveness.NewFailureDetector(liveness.DetectorConfig{
 		Leases: t.leases, Snapshot: s.store.Snapshot, Now: clock.Now, Dead: s.members.Dead, Probe: s.probeNodes,
@@ -104,11 +102,11 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	if err := t.reachMinLevel(ctx); err != nil {
 		return fmt.Errorf("start term %d: %w", number, err)
 	}
-	t.fencing = fencing.NewTable(time.Now())
+	t.fencing = liveness.NewSingletonLeases(time.Now())
 	if err := t.syncDates(ctx); err != nil {
 		return fmt.Errorf("start term %d: %w", number, err)
 	}
-	timeskip.Offer(ctx, t.skipTime)
+	offerTimeSkip(ctx, t.skipTime)
 	t.sources = t.newSources(ctx)
 	s.term.Store(t)
 	s.counters.termsLed.Inc()

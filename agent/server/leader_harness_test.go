@@ -15,15 +15,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/drover-io/drover/agent/peers"
-	"github.com/drover-io/drover/agent/server/internal/fencing"
-	"github.com/drover-io/drover/agent/server/internal/upgrades"
+	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/nodes/liveness"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade/upgradeleader"
 )
 
 // testLeader is server a on a simulated network. It leads a Raft cluster, but its state does not follow the log.
@@ -122,8 +122,8 @@ func newTestLeader(t *testing.T) *testLeader {
 	l.voterPoll.Store(new(voterPoll))
 	clock := newClusterClock(l.load().Snapshot(), time.Now())
 	l.term.Store(&term{
-		s: l.Server, log: l.log, clock: clock, levels: newFeatureLevels(), fencing: fencing.NewTable(time.Now()),
-		upgrades: upgrades.New(upgrades.Config{Now: clock.Now}),
+		s: l.Server, log: l.log, clock: clock, levels: newFeatureLevels(), fencing: liveness.NewSingletonLeases(time.Now()),
+		upgrades: upgradeleader.New(upgradeleader.Config{Now: clock.Now}),
 	})
 	return l
 }

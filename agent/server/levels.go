@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/consensus"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // featureLevels holds the highest feature level that each server has announced in this term.

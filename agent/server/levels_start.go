@@ -9,8 +9,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // checkAgentLevel rejects an agent that is too old to be a member. The code is not api.CodeForbidden, for which a

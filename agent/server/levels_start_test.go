@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/feature"
 	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/metrics"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 func TestLeaderRaisesAnOldLevel(t *testing.T) {

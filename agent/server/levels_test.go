@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/metrics"
-	"github.com/drover-io/drover/internal/feature"
 	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/metrics"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 func TestAnUpgradeHoldsTheLevel(t *testing.T) {

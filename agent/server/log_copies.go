@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // maxLogCopyBytes limits the disk space of all copies of task logs.

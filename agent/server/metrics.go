@@ -5,9 +5,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/drover-io/drover/agent/metrics"
-	"github.com/drover-io/drover/agent/server/internal/backup"
-	"github.com/drover-io/drover/agent/server/internal/offsite"
+	"github.com/drover-io/drover/backup/backupleader"
+	"github.com/drover-io/drover/backup/statesnap"
+	"github.com/drover-io/drover/metrics"
 	"github.com/drover-io/drover/state"
 )
 
@@ -48,7 +48,7 @@ func newCounters(m *metrics.Registry) counters {
 		refused:        counter("drover_sched_refused_total"),
 		poolChanges:    m.Counter("drover_pool_volume_changes_total", state.PoolSwitch, state.PoolFailOver),
 
-		offsiteFailures: m.Counter("drover_backup_failures_total", offsite.Operations()...),
+		offsiteFailures: m.Counter("drover_backup_failures_total", backupleader.Operations()...),
 	}
 }
 
@@ -144,7 +144,7 @@ func (s *Server) registerRaftGauges(m *metrics.Registry) {
 }
 
 // registerBackupGauges registers the metrics of scheduled snapshots.
-func registerBackupGauges(m *metrics.Registry, b *backup.Scheduler) {
+func registerBackupGauges(m *metrics.Registry, b *statesnap.Scheduler) {
 	m.Gauge("drover_snapshot_last_success_timestamp_seconds", func() float64 {
 		newest, _, _ := b.Stats()
 		return float64(max(newest.UnixMilli(), 0)) / 1000

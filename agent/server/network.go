@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/drover-io/drover/agent/server/internal/nettable"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/network/netleader"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,7 +19,7 @@ func (s *Server) syncNetTable(ctx context.Context) error {
 		start := time.Now()
 		wait := time.Duration(0)
 		if snap := s.store.Snapshot(); s.net.Update(snap) {
-			wait = nettable.BatchDelay(snap.NodeCount())
+			wait = netleader.BatchDelay(snap.NodeCount())
 		}
 		wait = max(wait, netIdleFactor*time.Since(start))
 		timer := time.NewTimer(wait)
@@ -55,7 +55,7 @@ func (s *Server) Network(ctx context.Context, _ apiserver.Caller, req *api.Netwo
 		encode, changed, nodes := s.net.Poll(req)
 		if encode != nil {
 			if waited {
-				if _, err := waitFor(ctx, req.Closing, nil, nettable.StaggerDelay(req.NodeID, nodes)); err != nil {
+				if _, err := waitFor(ctx, req.Closing, nil, netleader.StaggerDelay(req.NodeID, nodes)); err != nil {
 					return nil, err
 				}
 			}
@@ -97,7 +97,7 @@ func (s *Server) Catalog(ctx context.Context, req *api.CatalogRequest) (*api.Cat
 		}
 		w.Stop()
 		if err == nil && waiting {
-			err = pause.For(ctx, nettable.BatchDelay(snap.NodeCount()))
+			err = pause.For(ctx, netleader.BatchDelay(snap.NodeCount()))
 		}
 		if err != nil {
 			return nil, err

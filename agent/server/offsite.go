@@ -8,21 +8,21 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/metrics"
-	"github.com/drover-io/drover/agent/server/internal/offsite"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/backup/backupleader"
+	"github.com/drover-io/drover/metrics"
 	"github.com/drover-io/drover/state"
 )
 
 // offsiteDir, in the data directory, has the temporary files of the leader's restic.
 const offsiteDir = "offsite"
 
-func (t *term) newOffsite() *offsite.Service {
+func (t *term) newOffsite() *backupleader.Service {
 	s := t.s
-	return offsite.New(offsite.Config{
+	return backupleader.New(backupleader.Config{
 		Store: s.store, Term: t.number, Now: t.clock.Now, Clock: t.date, Seal: t.encryptKey,
-		Peer: s.peers.To, Gateway: s.cfg.PeerAddr, Dir: s.path(offsiteDir), FencingDelay: offsite.FencingDelay,
+		Peer: s.peers.To, Gateway: s.cfg.PeerAddr, Dir: s.path(offsiteDir), FencingDelay: backupleader.FencingDelay,
 		Conditions: s.conditions, Orphans: s.orphans, AuditLogs: s.auditLogs, Log: t.log.Named("backup"),
 		Failed: func(operation string) { s.counters.offsiteFailures.WithLabelValues(operation).Inc() },
 		Commit: func(ctx context.Context, cmd state.Command) error {
@@ -134,13 +134,13 @@ func (b leaderBackups) Activity() (progress *api.BackupProgress, next int64, fai
 func (s *Server) registerOffsiteGauges(m *metrics.Registry) {
 	snapshot := s.store.Snapshot
 	m.Gauge("drover_backups", func() float64 { return float64(len(snapshot().Backups())) })
-	m.Gauge("drover_backup_overdue", func() float64 { return metrics.Bool(offsite.Overdue(snapshot(), s.Date())) })
+	m.Gauge("drover_backup_overdue", func() float64 { return metrics.Bool(backupleader.Overdue(snapshot(), s.Date())) })
 	m.Gauge("drover_backup_partial", func() float64 {
 		all := snapshot().OwnBackups()
 		return metrics.Bool(len(all) > 0 && all[len(all)-1].Partial())
 	})
 	m.Gauge("drover_backup_last_success_timestamp_seconds", func() float64 {
-		if b := offsite.LastComplete(snapshot()); b != nil {
+		if b := backupleader.LastComplete(snapshot()); b != nil {
 			return float64(b.Time) / 1e9
 		}
 		return 0
@@ -149,6 +149,6 @@ func (s *Server) registerOffsiteGauges(m *metrics.Registry) {
 		return float64(snapshot().BackupSettings().Verification.Time) / 1e9
 	})
 	m.Gauge("drover_backup_damaged_repositories", func() float64 {
-		return float64(len(offsite.Damaged(snapshot())))
+		return float64(len(backupleader.Damaged(snapshot())))
 	})
 }

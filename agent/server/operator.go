@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"

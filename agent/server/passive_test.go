@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/metrics"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 func TestPassiveServer(t *testing.T) {

@@ -7,13 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/agent/server/internal/pools"
-	"github.com/drover-io/drover/agent/server/internal/restores"
-	"github.com/drover-io/drover/agent/server/internal/updatesnap"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool/poolleader"
+	"github.com/drover-io/drover/volumes/snapleader"
 )
 
 // poolIdleFactor is the minimum pause after a scan of the pool volumes or their reports, as a multiple of its duration.
@@ -88,7 +87,7 @@ func (t *term) storePoolReports(ctx context.Context) error {
 
 // takeUpdateSnapshots takes the snapshots that deployments wait for, until ctx is canceled.
 func (t *term) takeUpdateSnapshots(ctx context.Context) error {
-	return updatesnap.Run(ctx, updatesnap.Config{
+	return snapleader.RunUpdates(ctx, snapleader.UpdateConfig{
 		Store: t.s.store, Term: t.number, Now: t.clock.Now, Log: t.log,
 		Send: func(ctx context.Context, n *state.Node, req *api.VolumeDataRequest) (*api.VolumeSnapshots, error) {
 			return t.s.peers.To(n.PeerAddr).NodeVolumeSnapshots(ctx, req)
@@ -102,7 +101,7 @@ func (t *term) takeUpdateSnapshots(ctx context.Context) error {
 
 // restoreSnapshots carries out the restores of snapshots, until ctx is canceled.
 func (t *term) restoreSnapshots(ctx context.Context) error {
-	c := restores.Controller{
+	c := snapleader.Restorer{
 		Store: t.s.store, Term: t.number, Now: t.clock.Now, Node: t.s.peers.To,
 		Commit: func(ctx context.Context, cmd state.Command) error {
 			_, _, err := t.s.commit(ctx, cmd)
@@ -180,7 +179,7 @@ func (s *Server) orphanWarning(snap *state.Snapshot, visible func(namespace stri
 	}
 
 	const maxNames = 10
-	hidden := pools.HiddenImages(snap, orphans)
+	hidden := poolleader.HiddenImages(snap, orphans)
 	return append(hidden[:min(len(hidden), maxNames)], state.Problem{
 		Kind: state.ProblemVolume, Subject: state.Subject{Type: "cluster", Name: "Storage"},
 		What: "storage pools contain images that belong to no volume",

@@ -7,10 +7,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/nodes/liveness"
 	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/state/site"
 )
 
 // probeFromVoters probes the targets from this server and from the other voters, with the given timeout per probe. A

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/nodes/liveness"
 	"github.com/drover-io/drover/state"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/state"
 )
 

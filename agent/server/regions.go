@@ -6,14 +6,14 @@ import (
 	"net"
 	"slices"
 
-	"github.com/drover-io/drover/agent/server/internal/peering"
-	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/network/regions"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/regions"
+	"github.com/drover-io/drover/regions/regionleader"
 	"github.com/drover-io/drover/state"
 )
 
-func (s *Server) newPeering() *peering.Service {
-	return peering.New(peering.Config{
+func (s *Server) newPeering() *regionleader.Service {
+	return regionleader.New(regionleader.Config{
 		NodeID: s.cfg.NodeID, Store: s.store, Table: s.net.Current, Servers: s.serverAddresses,
 		Current: func() bool { return s.checkLeaderContact() == nil && s.hasCurrentState(false) },
 		Dial:    s.cfg.DialRegion, Logger: s.log.Named("peering"),

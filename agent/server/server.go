@@ -17,26 +17,26 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/audit"
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/metrics"
-	"github.com/drover-io/drover/agent/peers"
-	"github.com/drover-io/drover/agent/server/internal/backup"
-	"github.com/drover-io/drover/agent/server/internal/catalog"
-	"github.com/drover-io/drover/agent/server/internal/liveness"
-	"github.com/drover-io/drover/agent/server/internal/logstore"
-	"github.com/drover-io/drover/agent/server/internal/nettable"
-	"github.com/drover-io/drover/agent/server/internal/peering"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/api/peers"
+	"github.com/drover-io/drover/apiserver/consul/catalog"
+	"github.com/drover-io/drover/apply/git/stacksource"
+	"github.com/drover-io/drover/auth/audit"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/autoscale"
+	"github.com/drover-io/drover/backup/statesnap"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/imageupdate"
-	"github.com/drover-io/drover/internal/stacksource"
-	"github.com/drover-io/drover/sched/autoscale"
+	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/logs/logstore"
+	"github.com/drover-io/drover/metrics"
+	"github.com/drover-io/drover/network/netleader"
+	"github.com/drover-io/drover/nodes/liveness"
+	"github.com/drover-io/drover/regions/regionleader"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/status/condition"
 )
 
 // Agent is the part of the agent that a server depends on.
@@ -114,8 +114,8 @@ type Server struct {
 	limiter    limiter
 	window     *window
 	responding chan struct{} // semaphore for building poll responses
-	net        *nettable.Table
-	peering    *peering.Service
+	net        *netleader.Table
+	peering    *regionleader.Service
 	catalog    catalog.Builder
 	term       atomic.Pointer[term] // nil unless this server is the leader
 
@@ -136,7 +136,7 @@ type Server struct {
 
 	auditLog *audit.Log
 	logs     *logstore.Store
-	backups  *backup.Scheduler
+	backups  *statesnap.Scheduler
 	removals recentRemovals // recently removed servers
 	removing chan struct{}  // semaphore held while a server is being removed from the Raft configuration
 
@@ -149,7 +149,7 @@ func Open(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, agent: cfg.Agent, members: cfg.Members, peers: cfg.Peers, counters: newCounters(cfg.Metrics),
 		log: cfg.Logger.Named("server"), store: state.NewStore(), relay: liveness.NewRelay(),
-		net: nettable.New(), conditions: cmp.Or(cfg.Conditions, new(condition.Set)),
+		net: netleader.New(), conditions: cmp.Or(cfg.Conditions, new(condition.Set)),
 		window: newWindow(), removing: make(chan struct{}, 1),
 		admitted: make(chan struct{}), responding: make(chan struct{}, max(2, goruntime.GOMAXPROCS(0))),
 	}

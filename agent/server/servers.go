@@ -10,9 +10,9 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-io/drover/agent/server/internal/fencing"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/nodes/liveness"
 	"github.com/drover-io/drover/state"
 )
 
@@ -33,13 +33,13 @@ func (s *Server) RenewSingletons(ctx context.Context, req *api.SingletonRequest)
 	granted, extendOnly := t.fencing.Renew(snap, req.NodeID, req.AllocIDs, time.Now())
 	return &api.SingletonResponse{
 		Granted: granted, Generation: snap.Generation(), ExtendOnly: extendOnly || t.upgrades.DelaysSingletons(snap),
-		Extension: fencing.Extension(snap, req.NodeID, t.clock.Now()),
+		Extension: liveness.LeaseExtension(snap, req.NodeID, t.clock.Now()),
 	}, nil
 }
 
 // fenceSingletons fences the allocations whose leases have expired, until ctx is canceled.
 func (t *term) fenceSingletons(ctx context.Context) error {
-	for wait := fencing.CheckInterval; pause.Aligned(ctx, wait) == nil; {
+	for wait := liveness.FencingInterval; pause.Aligned(ctx, wait) == nil; {
 		var expired []string
 		if expired, wait = t.fencing.Expire(t.s.store.Snapshot(), time.Now()); len(expired) == 0 {
 			continue

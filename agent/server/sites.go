@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state/site"
 )
 
 const (

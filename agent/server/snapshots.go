@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/agent/server/internal/backup"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/backup/statesnap"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/state"
 )
@@ -122,8 +122,8 @@ func nextGeneration(date time.Time, states ...*state.Snapshot) uint64 {
 // maxBackupLag is how recently a server must have heard from the leader to take a scheduled snapshot.
 const maxBackupLag = 10 * time.Second
 
-func (s *Server) newBackupScheduler() *backup.Scheduler {
-	return &backup.Scheduler{
+func (s *Server) newBackupScheduler() *statesnap.Scheduler {
+	return &statesnap.Scheduler{
 		Config: func() config.Config {
 			cfg := s.agent.Config()
 			cfg.DataDir = s.cfg.DataDir // the resolved path

@@ -3,21 +3,20 @@ package server
 import (
 	"context"
 
-	"github.com/drover-io/drover/agent/server/internal/gitsync"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
-	"github.com/drover-io/drover/internal/gittools"
-	"github.com/drover-io/drover/internal/stacksource"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/apply/git/gitleader"
+	"github.com/drover-io/drover/apply/git/stacksource"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
-func (t *term) newSources(ctx context.Context) *gitsync.Controller {
+func (t *term) newSources(ctx context.Context) *gitleader.Controller {
 	s := t.s
-	return gitsync.New(ctx, gitsync.Config{
+	return gitleader.New(ctx, gitleader.Config{
 		Term: t.number, Snapshot: s.store.Snapshot, Now: t.clock.Now, Explain: sched.Explain, Unseal: trust.Open,
-		Tools: gittools.FromContext(ctx), DataDir: s.cfg.DataDir, Serve: s.serveSource, Logger: t.log,
+		Tools: gitleader.ToolsFrom(ctx), DataDir: s.cfg.DataDir, Serve: s.serveSource, Logger: t.log,
 		Commit: func(ctx context.Context, cmd state.Command) error {
 			_, _, err := s.commit(ctx, cmd)
 			return err

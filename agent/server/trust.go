@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state/site"
 )
 
 // maxSeedServers is how many server addresses a new member receives. It learns the rest through gossip.

@@ -7,21 +7,21 @@ import (
 	"os"
 	"time"
 
-	"github.com/drover-io/drover/agent/server/internal/upgrades"
 	"github.com/drover-io/drover/api"
-	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
+	"github.com/drover-io/drover/upgrade/upgradeleader"
 )
 
 // uploadLifetime is how long a server keeps an uploaded file that no upgrade uses.
 const uploadLifetime = time.Hour
 
-func (t *term) newUpgrades() *upgrades.Controller {
+func (t *term) newUpgrades() *upgradeleader.Controller {
 	s := t.s
-	return upgrades.New(upgrades.Config{
+	return upgradeleader.New(upgradeleader.Config{
 		Term: t.number, Snapshot: s.store.Snapshot, Now: t.clock.Now, Servers: s.upgradeServers, Peer: s.peers.To,
 		VerifyLeader: s.VerifyLeader, Files: upgrade.FilesOf(s.cfg.DataDir),
 		Commit: func(ctx context.Context, cmd state.Command) error {
@@ -33,14 +33,14 @@ func (t *term) newUpgrades() *upgrades.Controller {
 
 // manageUpgrades carries out the cluster's upgrade until ctx is canceled.
 func (t *term) manageUpgrades(ctx context.Context) error {
-	for pause.Aligned(ctx, upgrades.Interval) == nil {
+	for pause.Aligned(ctx, upgradeleader.Interval) == nil {
 		t.observe(ctx, "continue the upgrade", t.upgrades.Pass(ctx))
 	}
 	return ctx.Err()
 }
 
 // upgradeServers returns the servers in the Raft configuration, as the leader sees them.
-func (s *Server) upgradeServers() (servers []upgrades.Machine) {
+func (s *Server) upgradeServers() (servers []upgradeleader.Machine) {
 	versions := map[string]string{}
 	for _, m := range s.members.AliveServers() {
 		versions[m.Tags.ID] = m.Tags.Version
@@ -49,7 +49,7 @@ func (s *Server) upgradeServers() (servers []upgrades.Machine) {
 	for _, p := range s.raft.Peers() {
 		isLeader := p.ID == s.cfg.NodeID
 		caughtUp := isLeader || s.raft.CaughtUp(p.ID)
-		servers = append(servers, upgrades.Machine{
+		servers = append(servers, upgradeleader.Machine{
 			ID: p.ID, Name: cmp.Or(s.members.NameOf(p.ID), p.ID), Addr: p.Addr, Version: versions[p.ID],
 			Server: true, Voter: p.Voter, Leader: isLeader, CaughtUp: caughtUp,
 			Down: !caughtUp && !s.members.Alive(p.ID) && p.LastContact > deadAfter,

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // versionCheckInterval is how often a server compares the versions of the agents.
@@ -24,21 +24,21 @@ func (s *Server) watchVersions(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (s *Server) versionMix(snap *state.Snapshot) []versionmix.Group {
-	servers := map[string]versionmix.Agent{}
+func (s *Server) versionMix(snap *state.Snapshot) []upgrade.VersionGroup {
+	servers := map[string]upgrade.VersionedAgent{}
 	for _, m := range s.members.AliveServers() {
-		servers[m.ID] = versionmix.Agent{Name: m.Name, Version: m.Version}
+		servers[m.ID] = upgrade.VersionedAgent{Name: m.Name, Version: m.Version}
 	}
-	return versionmix.Find(snap, servers)
+	return upgrade.FindMix(snap, servers)
 }
 
 // versionWarnings returns a warning if the agents have run different versions for a long time.
 func (s *Server) versionWarnings(snap *state.Snapshot) []state.Problem {
-	if time.Duration(s.mixedFor.Load()) < versionmix.Grace {
+	if time.Duration(s.mixedFor.Load()) < upgrade.MixGrace {
 		return nil
 	}
 	if mix := s.versionMix(snap); mix != nil {
-		return []state.Problem{versionmix.Warning(mix)}
+		return []state.Problem{upgrade.MixWarning(mix)}
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/sched/autoscale"
+	"github.com/drover-io/drover/autoscale"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
 )
 
 // appWithoutEnv returns an app with an empty environment, and the buffer that receives its output.
@@ -73,8 +72,8 @@ func TestCommandWaitsForStartingAgent(t *testing.T) {
 func TestStoppedAgentIsNamed(t *testing.T) {
 	t.Parallel()
 	for file, want := range map[string]string{
-		host.DefaultDataDir + "/trust.json": "is not running: start it with `drover up`",
-		host.EnabledUnit:                    "is not running: start it with `systemctl start drover`",
+		cli.DefaultDataDir + "/trust.json": "is not running: start it with `drover up`",
+		cli.EnabledUnit:                    "is not running: start it with `systemctl start drover`",
 	} {
 		a, out := appWithoutEnv(t)
 		if err := a.Machine.WriteFile(file, strings.NewReader("{}"), 0o600); err != nil {

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/manifest"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/gitapply"
+	"github.com/drover-io/drover/apply/git/gitapply"
+	"github.com/drover-io/drover/cmd/drover/internal/apply"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // applyAsChild applies the temporary directory through an address, as the confined process does. The result must
@@ -19,7 +19,7 @@ func (h *storyCluster) applyAsChild(address string, outcome gitapply.Outcome, wa
 	a := h.app(strings.NewReader(""), &out, &out)
 	a.Address = address
 
-	res := manifest.ApplyFromGit(h.t.Context(), a, gitapply.Request{
+	res := apply.ApplyFromGit(h.t.Context(), a, gitapply.Request{
 		Stack: "shop", Namespace: api.DefaultNamespace, Args: []string{"-f", h.tmp},
 	})
 	if res.Outcome != outcome || !strings.Contains(res.Error, want) {

@@ -7,12 +7,12 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/manifest"
+	applycmd "github.com/drover-io/drover/cmd/drover/internal/apply"
 )
 
 func sopsSample(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../internal/sops/testdata/" + name)
+	text, err := os.ReadFile("../../jobspecs/sops/testdata/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,11 +50,11 @@ func TestEncryptedProject(t *testing.T) {
 
 		// A run from Git uses only its own key.
 		h.saveAgeKey()
-		h.applyAsLeader(manifest.GitRun{}, false, "sops updatekeys")
+		h.applyAsLeader(applycmd.GitRun{}, false, "sops updatekeys")
 		h.pipe("", "convert $TMP/shop", 0, "A = var.a")
 		h.pipe("", apply, 0, "")
 		h.shopFile(".env", sopsSample(t, "one-again.env"))
-		h.applyAsLeader(manifest.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "unchanged")
+		h.applyAsLeader(applycmd.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "unchanged")
 		h.wantJobs("default/shop:0")
 
 		two := sopsSample(t, "two.env")
@@ -108,7 +108,7 @@ func TestMountedEnvFileChangesWithoutKey(t *testing.T) {
 			h.shopFile(".env", sopsSample(t, sample))
 			h.pipe("", "apply -f $TMP/shop", 0, "")
 		}
-		h.applyAsLeader(manifest.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "")
+		h.applyAsLeader(applycmd.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "")
 	})
 }
 
@@ -119,7 +119,7 @@ func TestEncryptedManifests(t *testing.T) {
 		h.shopFile("web.yaml", kubeWorkload("Deployment", "web"))
 		h.shopFile("secret.yaml", sopsSample(t, "secret-one.yaml"))
 		h.pipe("", apply+" --dry-run", 0, "no age key decrypts")
-		h.applyAsLeader(manifest.GitRun{}, false, "no age key decrypts")
+		h.applyAsLeader(applycmd.GitRun{}, false, "no age key decrypts")
 		h.wantJobs("")
 
 		h.saveAgeKey()
@@ -133,14 +133,14 @@ func TestEncryptedManifests(t *testing.T) {
 		h.pipe("", apply, 0, "keeps the stored value of password")
 		h.pipe("", "apply -f $TMP/shop --stack shop "+h.secretFor("--policy", "deployer"), 0, "is kept without")
 		h.wantJobs("default/web:0")
-		h.applyAsLeader(manifest.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "password changed")
+		h.applyAsLeader(applycmd.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "password changed")
 		h.wantLogin(map[string]string{"password": "sesame2"})
 		h.wantJobs("default/web:1")
 		h.wantNothingRevealed("web")
 
 		// A plain Secret may have been generated, so it replaces nothing.
 		h.shopFile("secret.yaml", kubeSecret("password: other")+kubeConfigMap("a"))
-		h.applyAsLeader(manifest.GitRun{}, false, "differs from its Secret in password")
+		h.applyAsLeader(applycmd.GitRun{}, false, "differs from its Secret in password")
 		h.wantLogin(map[string]string{"password": "sesame2"})
 	})
 }

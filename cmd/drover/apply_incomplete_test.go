@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/manifest"
-	"github.com/drover-io/drover/internal/gitapply"
+	"github.com/drover-io/drover/apply/git/gitapply"
+	"github.com/drover-io/drover/cmd/drover/internal/apply"
 )
 
 const oneService = "services: {web: {image: " + kubeImage + "}}"
@@ -35,12 +35,12 @@ func TestAnotherFormatStopsNothing(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				h := newStoryCluster(t).ready()
 				h.shopFile(c.first, files[c.first])
-				h.applyAsLeader(manifest.GitRun{}, true, "")
+				h.applyAsLeader(apply.GitRun{}, true, "")
 
 				h.shopFile(c.added, files[c.added])
-				h.applyAsLeader(manifest.GitRun{}, false, c.first+" would be skipped")
+				h.applyAsLeader(apply.GitRun{}, false, c.first+" would be skipped")
 				if c.added == "web.yaml" {
-					h.applyAsLeader(manifest.GitRun{}, false, "manifest "+filepath.Join(h.tmp, "shop", "web.yaml"))
+					h.applyAsLeader(apply.GitRun{}, false, "manifest "+filepath.Join(h.tmp, "shop", "web.yaml"))
 				}
 				h.pipe("", "apply -f $TMP/shop --stack shop --prune --yes", 1, c.first+" is skipped")
 				h.wantJobs("default/" + c.job + ":0")
@@ -70,18 +70,18 @@ func TestGitKeepsTheProjectName(t *testing.T) {
 		h := newStoryCluster(t).ready()
 		h.shopFile("compose.yml", oneService)
 		h.pipe("", "apply -f $TMP/shop -p production", 0, "")
-		h.applyAsLeader(manifest.GitRun{Directory: "production"}, false, `a second copy of project "production"`)
+		h.applyAsLeader(apply.GitRun{Directory: "production"}, false, `a second copy of project "production"`)
 		h.shopFile("compose.yml", "name: production\n"+oneService)
-		h.applyAsLeader(manifest.GitRun{}, false, `follow the repository as stack "production"`)
+		h.applyAsLeader(apply.GitRun{}, false, `follow the repository as stack "production"`)
 
 		h.shopFile("compose.yml", oneService)
-		h.applyAsLeader(manifest.GitRun{Directory: "staging"}, true, "")
+		h.applyAsLeader(apply.GitRun{Directory: "staging"}, true, "")
 		h.shopFile("compose.yml", "name: store\n"+oneService)
-		h.applyAsLeader(manifest.GitRun{}, false, "set `name: shop`")
+		h.applyAsLeader(apply.GitRun{}, false, "set `name: shop`")
 		h.wantJobs("default/production:0 default/shop:0")
 
 		h.must("job", "stop", "--yes", "--detach", "shop")
-		h.applyAsLeader(manifest.GitRun{}, true, `Registered job "store"`)
+		h.applyAsLeader(apply.GitRun{}, true, `Registered job "store"`)
 	})
 }
 
@@ -90,10 +90,10 @@ func TestGitBuildsNothing(t *testing.T) {
 		h := newStoryCluster(t).ready()
 		h.shopFile("Dockerfile", "FROM scratch")
 		h.shopFile("compose.yml", "services: {web: {build: .}}")
-		h.applyAsLeader(manifest.GitRun{}, false, `service "web" has no image`)
+		h.applyAsLeader(apply.GitRun{}, false, `service "web" has no image`)
 
 		h.shopFile("compose.yml", "services: {web: {build: ., image: "+kubeImage+"}}")
-		if got := h.applyAsLeader(manifest.GitRun{}, true, ""); !strings.Contains(got, `"web" is not built`) {
+		if got := h.applyAsLeader(apply.GitRun{}, true, ""); !strings.Contains(got, `"web" is not built`) {
 			t.Errorf("got the warnings %q", got)
 		}
 	})
@@ -149,7 +149,7 @@ func TestCommitNeitherCausesNorUndoesAnImageUpdate(t *testing.T) {
 		commit := func(note, digit string) {
 			t.Helper()
 			h.shopFile("web.hcl", `job "shop" {`+"\n meta { note = \""+note+"\" }\n"+pullingGroup("g", "", false)+"}")
-			h.applyAsLeader(manifest.GitRun{}, true, "")
+			h.applyAsLeader(apply.GitRun{}, true, "")
 			h.wantDigests("shop", digit)
 		}
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/manifest"
+	"github.com/drover-io/drover/cmd/drover/internal/apply"
 )
 
 // shopFile writes a file below the directory shop.
@@ -22,13 +22,13 @@ func (h *storyCluster) shopFile(name, text string) {
 }
 
 // applyAsLeader applies the directory shop as for a commit, and checks the outcome like pipe.
-func (h *storyCluster) applyAsLeader(run manifest.GitRun, succeeds bool, want string, flags ...string) (
+func (h *storyCluster) applyAsLeader(run apply.GitRun, succeeds bool, want string, flags ...string) (
 	warnings string,
 ) {
 	h.t.Helper()
 	var out lockedBuffer
 	a := h.app(strings.NewReader(""), &out, &out)
-	root := newRootWith(a, manifest.NewGitApplyCommand(a, &run))
+	root := newRootWith(a, apply.NewGitApplyCommand(a, &run))
 	defer releaseCommands(root)
 
 	args := []string{"apply", "-f", filepath.Join(h.tmp, "shop"), "--stack", "shop", "--yes", "--prune"}
@@ -67,7 +67,7 @@ func TestPinKeep(t *testing.T) {
 				apply := func(digit, tag string, services ...string) {
 					t.Helper()
 					h.shopFile(name, text(tag, services...))
-					h.applyAsLeader(manifest.GitRun{}, true, "")
+					h.applyAsLeader(apply.GitRun{}, true, "")
 					if name != "web.yaml" {
 						h.wantDigests("shop", strings.Repeat(digit, len(services)))
 						return
@@ -126,16 +126,16 @@ func TestApplyFromGit(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
 		group := pullingGroup("g", "@"+buildDigest("1"), false)
 		h.must("job", "run", "--detach", h.file("other.hcl", `job "other" {`+group+"}"))
-		h.applyAsLeader(manifest.GitRun{}, false, "no such file")
+		h.applyAsLeader(apply.GitRun{}, false, "no such file")
 
 		// The environment of the process does not count.
 		project := "name: shop\nservices:\n  web: {image: " + kubeImage + ", environment: {A: $PATH}"
 		h.shopFile("compose.yml", project+"}")
-		h.applyAsLeader(manifest.GitRun{}, false, "compose.yml:3: the variable PATH is not set\n  To fix that, run "+
+		h.applyAsLeader(apply.GitRun{}, false, "compose.yml:3: the variable PATH is not set\n  To fix that, run "+
 			"`drover var put stacks/shop/env PATH=…`")
-		h.applyAsLeader(manifest.GitRun{Env: map[string]string{"B": "b"}}, false, "drover var set stacks/shop/env")
+		h.applyAsLeader(apply.GitRun{Env: map[string]string{"B": "b"}}, false, "drover var set stacks/shop/env")
 
-		run := manifest.GitRun{Env: map[string]string{"PATH": "sesame"}}
+		run := apply.GitRun{Env: map[string]string{"PATH": "sesame"}}
 		h.applyAsLeader(run, true, "")
 		h.pipe("", "job inspect shop", 0, "${secret.env.A}")
 		h.shopFile("compose.yml", project+", mem_limit: $PATH}")
@@ -158,10 +158,10 @@ func TestApplyFromGit(t *testing.T) {
 		h.pipe("", "apply -f $TMP/shop --dry-run", 0, "job files do not decrypt them")
 
 		h.shopFile("web.hcl", "variable \"a\" {}\n"+fmt.Sprintf(job, `file(var.a)`))
-		h.applyAsLeader(manifest.GitRun{}, false, "[redacted]", "--var", "a=sesame")
+		h.applyAsLeader(apply.GitRun{}, false, "[redacted]", "--var", "a=sesame")
 
 		h.shopFile("web.hcl", fmt.Sprintf(job, `env("MODE")`))
-		h.applyAsLeader(manifest.GitRun{Env: map[string]string{"MODE": "fast"}}, true, `Stopping job "shop"`)
+		h.applyAsLeader(apply.GitRun{Env: map[string]string{"MODE": "fast"}}, true, `Stopping job "shop"`)
 		h.pipe("", "job inspect web", 0, "fast")
 		h.wantJobs("default/other:0 default/web:0")
 	})
@@ -189,7 +189,7 @@ func TestChangedSeedIsReported(t *testing.T) {
 			{"late/a", "first", `volume "shop_late" was filled only once`},
 		} {
 			h.shopFile(step.file, step.text)
-			got := h.applyAsLeader(manifest.GitRun{}, true, step.want)
+			got := h.applyAsLeader(apply.GitRun{}, true, step.want)
 			if (got == "") != (step.want == "") || strings.Contains(got, "\n") {
 				t.Errorf("step %d: got the warnings %q", i, got)
 			}

@@ -22,14 +22,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apply/git/gitleader"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/e2e/csiplugin"
-	"github.com/drover-io/drover/internal/gittools"
 	"github.com/drover-io/drover/internal/testing/memdir"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/apart"
@@ -174,7 +173,7 @@ func (h *storyCluster) start(cfg config.Config, membership *agent.Membership) er
 		opts.ConfineTemplates = false // an idle child process would stop virtual time
 	}
 
-	ctx, cancel := context.WithCancel(gittools.NewContext(context.Background(), fakeGit()))
+	ctx, cancel := context.WithCancel(gitleader.WithTools(context.Background(), fakeGit()))
 	a, err := agent.Open(ctx, cfg, opts)
 	if err != nil {
 		cancel()
@@ -341,7 +340,7 @@ func (h *storyCluster) app(in io.Reader, out, errOut io.Writer) *cli.App {
 	a.Dial = dialer(h.t)
 	a.Notify = func(chan<- os.Signal, ...os.Signal) {} // the signals of the process are not meant for its commands
 	a.Drivers = map[string]runtime.Driver{"fake": fake.New(fake.NewMachine())}
-	a.Machine = host.Machine{Root: filepath.Join(h.tmp, "machine")}
+	a.Machine = cli.Machine{Root: filepath.Join(h.tmp, "machine")}
 	a.Inspector = daemon.Inspector{Facts: healthyMachine, Traces: noTraces}
 	a.SocketLink = filepath.Join(h.tmp, "drover.sock")
 	a.AnnouncePrefix, a.FallbackURL = fmt.Sprintf("drover/test/%d/%p/", os.Getpid(), h), h.unusedURL()

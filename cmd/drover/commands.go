@@ -8,12 +8,12 @@ import (
 
 	"github.com/drover-io/drover/cmd/drover/internal/access"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/apply"
 	"github.com/drover-io/drover/cmd/drover/internal/backup"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/cluster"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
-	"github.com/drover-io/drover/cmd/drover/internal/manifest"
 	"github.com/drover-io/drover/cmd/drover/internal/migrate"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
 	"github.com/drover-io/drover/cmd/drover/internal/operator"
@@ -32,7 +32,7 @@ func commands(a *cli.App) []*cobra.Command {
 		daemon.NewAgentCommand(a),
 		job.NewDeployCommand(a),
 		job.NewCommand(a),
-		manifest.NewStackCommand(a),
+		apply.NewStackCommand(a),
 		job.NewDeploymentCommand(a),
 		alloc.NewCommand(a),
 		node.NewCommand(a),
@@ -79,7 +79,7 @@ func commands(a *cli.App) []*cobra.Command {
 		shortForm("alloc", alloc.NewPortForwardCommand(a)),
 		job.NewPsCommand(a),
 		cli.SuggestFor(cluster.NewStatusCommand(a), "get"),
-		manifest.NewApplyCommand(a),
+		apply.NewApplyCommand(a),
 	}
 	other := []*cobra.Command{
 		cluster.NewHealthCommand(a),
@@ -87,9 +87,9 @@ func commands(a *cli.App) []*cobra.Command {
 		daemon.NewDoctorCommand(a),
 		cluster.NewTopCommand(a),
 		cluster.NewRebalanceCommand(a),
-		manifest.NewExplainCommand(a),
-		manifest.NewFmtCommand(a),
-		manifest.NewConvertCommand(a),
+		apply.NewExplainCommand(a),
+		apply.NewFmtCommand(a),
+		apply.NewConvertCommand(a),
 		migrate.NewCommand(a),
 		daemon.NewMonitorCommand(a),
 		daemon.NewAgentInfoCommand(a),

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newCompletion(a *cli.App) *cobra.Command {
@@ -49,7 +48,7 @@ func completionScript(root *cobra.Command, shell string) ([]byte, error) {
 	case "fish":
 		err = root.GenFishCompletion(&b, true)
 	default:
-		err = fmt.Errorf("unsupported shell %q: completion is available for %s", shell, humanize.Join(cli.Shells()))
+		err = fmt.Errorf("unsupported shell %q: completion is available for %s", shell, cli.Join(cli.Shells()))
 	}
 	return b.Bytes(), err
 }
@@ -94,8 +93,8 @@ it also adds a line to ~/.zshrc. Run the command again to update the script.`,
 // zshLine returns the line for ~/.zshrc that loads the script. The trailing comment must not change, because
 // cli.StripCompletionLines uses it to recognize installed lines.
 func zshLine(path string) string {
-	return fmt.Sprintf("[ -f %s ] && source %s # drover completion", humanize.ShellQuote(path),
-		humanize.ShellQuote(path))
+	return fmt.Sprintf("[ -f %s ] && source %s # drover completion", cli.ShellQuote(path),
+		cli.ShellQuote(path))
 }
 
 func installCompletion(a *cli.App, shell, path string, script []byte) error {

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra/doc"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // newDocs returns the hidden `docs` command, which packagers and tests use.
@@ -45,7 +44,7 @@ func newDocsMan(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.Out, "Wrote %s to %s.\n", humanize.Plural(len(pages), "page"), args[0])
+			_, err = fmt.Fprintf(a.Out, "Wrote %s to %s.\n", cli.Plural(len(pages), "page"), args[0])
 			return err
 		},
 	}
@@ -100,7 +99,7 @@ func newDocsTree(a *cli.App) *cobra.Command {
 				Items: commandTree(cmd.Root()), Name: func(c commandView) string { return c.Path },
 				Columns: []cli.Column[commandView]{
 					{Header: "Command", Cell: func(c commandView) string { return c.Path }},
-					{Header: "JSON", Cell: func(c commandView) string { return humanize.YesNo(c.JSON) }},
+					{Header: "JSON", Cell: func(c commandView) string { return cli.YesNo(c.JSON) }},
 				},
 			})
 		},

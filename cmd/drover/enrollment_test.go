@@ -9,14 +9,14 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/host/enrollment"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/nodes/machineid"
 )
 
 // enrolledMachine is a machine whose service has created a cluster and then stopped.
 type enrolledMachine struct {
 	*storyCluster
-	machine host.Machine
+	machine cli.Machine
 	data    string
 	up      []string
 }
@@ -27,10 +27,10 @@ func newEnrolledMachine(t *testing.T) *enrolledMachine {
 	p := freePorts(t)
 	text := fmt.Sprintf(`{"name": "n1", "data_dir": %q, "bind_addr": "127.0.0.1", `+
 		`"ports": {"http": %d, "rpc": %d, "serf": %d}}`, m.data, p.HTTP, p.RPC, p.Serf)
-	if err := m.machine.WriteFile(host.FlagsFile, strings.NewReader(text), 0o644); err != nil {
+	if err := m.machine.WriteFile(cli.FlagsFile, strings.NewReader(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	m.up = []string{"up", "--config", m.machine.Path(host.ConfigDir)}
+	m.up = []string{"up", "--config", m.machine.Path(cli.ConfigDir)}
 
 	x := h.agentProcess(m.up...)
 	x.waitOutput("drover join")
@@ -79,7 +79,7 @@ func TestUninstallMakesNewMachine(t *testing.T) {
 	m := newEnrolledMachine(t)
 	for _, keep := range []bool{true, false} {
 		got := m.runWithoutEnv("uninstall", "--yes", "--data-dir", m.data, fmt.Sprint("--delete-data=", !keep))
-		if got.code != 0 || m.machine.Exists(enrollment.SystemDir) != keep {
+		if got.code != 0 || m.machine.Exists(machineid.EnrollmentDir) != keep {
 			t.Errorf("with --delete-data=%v: exit code %d\n%s", !keep, got.code, got.all())
 		}
 	}

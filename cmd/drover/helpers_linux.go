@@ -8,20 +8,20 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/apply/git/gitapply"
+	"github.com/drover-io/drover/apply/git/gitfetch"
+	"github.com/drover-io/drover/cmd/drover/internal/apply"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/manifest"
-	"github.com/drover-io/drover/internal/gitapply"
-	"github.com/drover-io/drover/internal/gitfetch"
-	"github.com/drover-io/drover/internal/host/footprint"
-	"github.com/drover-io/drover/internal/host/fsfreeze"
-	"github.com/drover-io/drover/internal/upgrade/selfupgrade"
+	"github.com/drover-io/drover/internal/footprint"
+	"github.com/drover-io/drover/internal/fsfreeze"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/runtime/containerd/embedded"
 	"github.com/drover-io/drover/runtime/watchdog"
-	"github.com/drover-io/drover/volumes/sharemount"
+	"github.com/drover-io/drover/upgrade/upgradenode"
+	"github.com/drover-io/drover/volumes/shares/sharemount"
 )
 
 // minimizeDaemon keeps the memory of this process low, if it is one of those that run for as long as the node does.
@@ -54,8 +54,8 @@ func runHelper() {
 		os.Exit(runtime.TemplateMain())
 	case watchdog.Command:
 		os.Exit(watchdog.Main(os.Args[2:]))
-	case selfupgrade.WatchdogCommand:
-		os.Exit(selfupgrade.WatchdogMain(os.Args[2:]))
+	case upgradenode.WatchdogCommand:
+		os.Exit(upgradenode.WatchdogMain(os.Args[2:]))
 	case sharemount.Command:
 		os.Exit(sharemount.Main())
 	case fsfreeze.Command:
@@ -70,5 +70,5 @@ func applyFromGit(req gitapply.Request, out io.Writer) gitapply.Result {
 	a := cli.NewApp(strings.NewReader(""), out, out)
 	a.Address, a.Token = "unix://"+req.Socket, req.Token
 	defer a.EscapeOutput()()
-	return manifest.ApplyFromGit(context.Background(), a, req)
+	return apply.ApplyFromGit(context.Background(), a, req)
 }

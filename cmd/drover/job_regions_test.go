@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/jobspecs"
 )

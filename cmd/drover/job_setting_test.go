@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/jobspecs/kubernetes"
 )
 
 // kubeImage has a digest, so that no apply contacts a registry.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/config"
 )
 
 // TestRemoveNodeThroughOwnAgent removes a server with a command that connects to that server. Allocations are moved

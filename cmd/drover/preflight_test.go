@@ -10,11 +10,11 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/auth/trust"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/health/preflight"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/health/preflight"
 )
 
 // healthyMachine returns the facts of a healthy host, so that tests do not depend on the real one. Only the ports are
@@ -69,11 +69,11 @@ func TestUpgradeIgnoresItsOwnPorts(t *testing.T) {
 	t.Parallel()
 	a, out := appWithoutEnv(t)
 	_, file, _ := occupyGossipPort(t)
-	if err := a.Machine.WriteFile(host.ConfigDir+"/ports.hcl", strings.NewReader(file), 0o600); err != nil {
+	if err := a.Machine.WriteFile(cli.ConfigDir+"/ports.hcl", strings.NewReader(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cfg := config.Default()
-	cfg.Name, cfg.DataDir, cfg.Client.Enabled = "n1", a.Machine.Path(host.DefaultDataDir), true
+	cfg.Name, cfg.DataDir, cfg.Client.Enabled = "n1", a.Machine.Path(cli.DefaultDataDir), true
 	if err := agent.Enrol(t.Context(), cfg, agent.Options{Membership: &agent.Membership{}}); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestDoctorWithoutAnAgent(t *testing.T) {
 		}
 	}
 	doctor(0, "this machine has not joined a cluster")
-	if err := a.Machine.WriteFile(host.EnabledUnit, strings.NewReader(""), 0o600); err != nil {
+	if err := a.Machine.WriteFile(cli.EnabledUnit, strings.NewReader(""), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	doctor(1, "Start it with `systemctl start drover`")

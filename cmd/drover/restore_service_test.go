@@ -10,14 +10,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup/rest"
+	"github.com/drover-io/drover/backup/restic"
+	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/backup/backupmanifest"
-	"github.com/drover-io/drover/internal/backup/rest"
-	"github.com/drover-io/drover/internal/backup/restic"
-	"github.com/drover-io/drover/internal/backup/store"
-	"github.com/drover-io/drover/internal/health/preflight"
+	"github.com/drover-io/drover/health/preflight"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/s3test"
 	"github.com/drover-io/drover/internal/testing/tier"
@@ -59,7 +58,7 @@ func TestRestoredServiceHasNoSecretsInItsFiles(t *testing.T) {
 	var out lockedBuffer
 	a := cli.NewApp(strings.NewReader(""), &out, &out)
 	a.Getenv = func(name string) string { return env[name] }
-	a.Machine = host.Machine{Root: t.TempDir(), Systemctl: func(context.Context, ...string) error { return nil }}
+	a.Machine = cli.Machine{Root: t.TempDir(), Systemctl: func(context.Context, ...string) error { return nil }}
 	a.Inspector = daemon.Inspector{Facts: func(context.Context, preflight.Spec) (none preflight.Facts) { return none }}
 	if err := os.MkdirAll(a.Machine.Path("/run/systemd/system"), 0o755); err != nil {
 		t.Fatal(err)
@@ -67,7 +66,7 @@ func TestRestoredServiceHasNoSecretsInItsFiles(t *testing.T) {
 
 	exit := execute(t.Context(), a, []string{"up", "--service", "--bind", "127.0.0.1", "--lost-nodes",
 		"--restore", bucket.Config.Location, "--recovery-code", code})
-	if exit != 0 || !a.Machine.Exists(host.UnitPath) {
+	if exit != 0 || !a.Machine.Exists(cli.UnitPath) {
 		t.Fatalf("exit code %d\n%s", exit, out.String())
 	}
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
-	"github.com/drover-io/drover/internal/task/jobcheck"
+	"github.com/drover-io/drover/jobspecs/jobcheck"
 )
 
 // Command groups in `help all` and in the reference.

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/drover-io/drover/internal/forge"
-	"github.com/drover-io/drover/internal/gitapply"
-	"github.com/drover-io/drover/internal/gitfetch"
-	"github.com/drover-io/drover/internal/gittools"
+	"github.com/drover-io/drover/apply/git/forge"
+	"github.com/drover-io/drover/apply/git/gitapply"
+	"github.com/drover-io/drover/apply/git/gitfetch"
+	"github.com/drover-io/drover/apply/git/gitleader"
 )
 
 // idleListener accepts no connection.
@@ -26,8 +26,8 @@ func (l *idleListener) Close() error              { l.once.Do(func() { close(l.c
 func (l *idleListener) Addr() net.Addr            { return &net.UnixAddr{} }
 
 // fakeGit returns tools that contact nothing. Only the branch "main" exists, and the directory "broken" is rejected.
-func fakeGit() gittools.Tools {
-	return gittools.Tools{
+func fakeGit() gitleader.Tools {
+	return gitleader.Tools{
 		Head: func(_ context.Context, _ gitfetch.Remote, branch string) (string, error) {
 			if branch != "main" {
 				return "", errors.New("no such branch")

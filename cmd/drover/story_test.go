@@ -15,9 +15,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/alertsink"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/story"
@@ -207,7 +207,7 @@ func (h *storyCluster) idOf(name string) string {
 
 // testedElsewhere maps the commands that cannot succeed in a story to the tests that cover them.
 var testedElsewhere = map[string]string{
-	"drover backup cancel":      "the tests of agent/server/internal/offsite",
+	"drover backup cancel":      "the tests of backup/backupleader",
 	"drover job update":         "TestJobUpdateChangesOnlyTheMovedTag",
 	"drover registry login":     "TestRegistryLogin",
 	"drover registry logout":    "TestRegistryLogin",

@@ -10,11 +10,10 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/health/preflight"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/health/preflight"
 	"github.com/drover-io/drover/internal/testing/need"
 )
 
@@ -28,7 +27,7 @@ func TestService(t *testing.T) {
 	data := filepath.Join(root, "data")
 	var calls, removed []string
 	running := true
-	m := host.Machine{Root: root, Systemctl: func(_ context.Context, args ...string) error {
+	m := cli.Machine{Root: root, Systemctl: func(_ context.Context, args ...string) error {
 		calls = append(calls, strings.Join(args, " "))
 		return nil
 	}}
@@ -55,7 +54,7 @@ func TestService(t *testing.T) {
 	up := []string{"up", "--service", "--data-dir", data, "--node-class", "ssd"}
 
 	if out, code := run("", up...); code != 1 || !strings.Contains(out, "systemd is not running on this machine") ||
-		exists(host.UnitPath) {
+		exists(cli.UnitPath) {
 		t.Errorf("without systemd: exit code %d\n%s", code, out)
 	}
 	if err := os.MkdirAll(m.Path("/run/systemd/system"), 0o755); err != nil {
@@ -77,34 +76,34 @@ func TestService(t *testing.T) {
 	}
 	out, code := run("", up...)
 	want := []string{"daemon-reload", "enable drover.service", "restart drover.service"}
-	if code != 0 || !slices.Equal(calls, want) || !exists(host.ExePath) || !exists(host.FlagsFile) {
+	if code != 0 || !slices.Equal(calls, want) || !exists(cli.ExePath) || !exists(cli.FlagsFile) {
 		t.Errorf("exit code %d, systemctl calls %q\n%s", code, calls, out)
 	}
-	unit, err := os.ReadFile(m.Path(host.UnitPath))
-	if err != nil || !strings.Contains(string(unit), "ExecStart="+host.ExePath+" up --config "+host.ConfigDir+"\n") {
+	unit, err := os.ReadFile(m.Path(cli.UnitPath))
+	if err != nil || !strings.Contains(string(unit), "ExecStart="+cli.ExePath+" up --config "+cli.ConfigDir+"\n") {
 		t.Errorf("%v\n%s", err, unit)
 	}
-	unit, err = os.ReadFile(m.Path(host.ShutdownUnitPath))
-	if err != nil || !strings.Contains(string(unit), host.ExePath+" agent shutdown") {
+	unit, err = os.ReadFile(m.Path(cli.ShutdownUnitPath))
+	if err != nil || !strings.Contains(string(unit), cli.ExePath+" agent shutdown") {
 		t.Errorf("%v\n%s", err, unit)
 	}
 
-	if out, code := run("", "uninstall", "--dry-run"); code != 0 || !strings.Contains(out, host.UnitPath) {
+	if out, code := run("", "uninstall", "--dry-run"); code != 0 || !strings.Contains(out, cli.UnitPath) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
 	if out, code := run("y\n", "uninstall"); code != 1 || !strings.Contains(out, "tasks running on this machine: 1") {
 		t.Errorf("with a running task: exit code %d\n%s", code, out)
 	}
-	if _, code := run("n\n", "uninstall", "--force"); code != 1 || removed != nil || !exists(host.UnitPath) {
+	if _, code := run("n\n", "uninstall", "--force"); code != 1 || removed != nil || !exists(cli.UnitPath) {
 		t.Errorf("declined: exit code %d, removed %q", code, removed)
 	}
 	running = false
 	if out, code := run("", "uninstall", "--yes", "--data-dir", data); code != 0 || len(removed) != 1 {
 		t.Errorf("exit code %d, removed %q\n%s", code, removed, out)
 	}
-	if calls[3] != "disable --now drover.service" || exists(host.UnitPath) || exists(host.ExePath) ||
-		exists(host.ConfigDir) ||
-		calls[4] != "stop drover-shutdown.service" || exists(host.ShutdownUnitPath) {
+	if calls[3] != "disable --now drover.service" || exists(cli.UnitPath) || exists(cli.ExePath) ||
+		exists(cli.ConfigDir) ||
+		calls[4] != "stop drover-shutdown.service" || exists(cli.ShutdownUnitPath) {
 		t.Errorf("the service was not fully removed; systemctl calls %q", calls)
 	}
 	if _, err := os.Stat(data); err != nil {
@@ -125,7 +124,7 @@ func TestService(t *testing.T) {
 
 func TestUninstallFiles(t *testing.T) {
 	const contexts = "/root/.config/drover/contexts/prod.json"
-	own := []string{host.ExePath, host.FlagsFile, host.UnitPath + ".d/override.conf", contexts}
+	own := []string{cli.ExePath, cli.FlagsFile, cli.UnitPath + ".d/override.conf", contexts}
 	stuck := agent.Trace{Kind: "mount", Name: "/x", Remove: func(context.Context) error { return errors.New("busy") }}
 	other := func(dir string) agent.Trace { return agent.Trace{Kind: agent.KindOtherAgent, Name: dir, Kept: "why"} }
 	for name, c := range map[string]struct {
@@ -137,11 +136,11 @@ func TestUninstallFiles(t *testing.T) {
 		"alone":   {agent.Trace{Kind: "mount", Name: "x", Kept: "why"}, 0, "Keeping mount x: why", nil},
 		"failure": {stuck, 1, "remove mount /x: busy", own},
 		"another agent": {other("/tmp/dev"), 0, "Keeping other agent /tmp/dev",
-			[]string{host.ExePath, contexts}},
+			[]string{cli.ExePath, contexts}},
 		"service of another agent": {other("/srv/drover"), 0, "Keeping other agent /srv/drover", own},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := host.Machine{Root: t.TempDir(), UID: os.Geteuid()}
+			m := cli.Machine{Root: t.TempDir(), UID: os.Geteuid()}
 			if m.UID != 0 {
 				need.Missing(t, "root")
 			}

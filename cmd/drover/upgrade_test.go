@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // fakeInstaller reports that it has carried out each order.

@@ -11,8 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/upgrade/versionmix"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // clusterVersionsTimeout limits how long `version` waits for the cluster.
@@ -26,7 +25,7 @@ type versionView struct {
 	Arch    string
 	Commit  string `json:",omitempty"` // set only if Version does not include the commit
 
-	Cluster []versionmix.Group `json:",omitempty"` // set only if a cluster has responded
+	Cluster []upgrade.VersionGroup `json:",omitempty"` // set only if a cluster has responded
 }
 
 func newVersionCommand(a *cli.App) *cobra.Command {
@@ -50,7 +49,7 @@ list the versions of its agents. The cluster is selected as for other commands.`
 			return s.Print(a.Out, v, func(w io.Writer) error {
 				text := cli.VersionLine() + "\n"
 				for _, g := range v.Cluster {
-					text += cli.OneLine(fmt.Sprintf("Cluster: %s on %s", g.Version, humanize.Names(g.Agents))) + "\n"
+					text += cli.OneLine(fmt.Sprintf("Cluster: %s on %s", g.Version, cli.JoinNames(g.Agents))) + "\n"
 				}
 				_, err := io.WriteString(w, text)
 				return err
@@ -63,7 +62,7 @@ list the versions of its agents. The cluster is selected as for other commands.`
 }
 
 // clusterVersions returns the versions of the cluster's agents, or nil after any error. It prints no warnings.
-func clusterVersions(ctx context.Context, a *cli.App) []versionmix.Group {
+func clusterVersions(ctx context.Context, a *cli.App) []upgrade.VersionGroup {
 	ctx, cancel := context.WithTimeout(ctx, clusterVersionsTimeout)
 	defer cancel()
 
@@ -82,11 +81,11 @@ func clusterVersions(ctx context.Context, a *cli.App) []versionmix.Group {
 		return nil
 	}
 
-	agents := map[string]versionmix.Agent{}
+	agents := map[string]upgrade.VersionedAgent{}
 	for _, m := range resp.Members {
 		if m.Status != api.MemberLeft {
-			agents[m.ID] = versionmix.Agent{Name: m.Name, Version: m.Version}
+			agents[m.ID] = upgrade.VersionedAgent{Name: m.Name, Version: m.Version}
 		}
 	}
-	return versionmix.Groups(agents)
+	return upgrade.VersionGroups(agents)
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/state"
 )

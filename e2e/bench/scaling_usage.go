@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/e2e/gauge"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/usage"
+	"github.com/drover-io/drover/metrics/usage"
 )
 
 const (

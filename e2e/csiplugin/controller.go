@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/volumes/csi"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/volumes/csi"
 )
 
 // errPublished is returned for unmounting a mount that is the source of a bind mount.

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/volumes/csi"
 )
 
 // NodeGetCapabilities implements spec.NodeServer.

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/volumes/csi"
 )
 
 // Name is the plugin's name for itself.

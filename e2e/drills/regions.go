@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -75,7 +75,7 @@ func (g *regionRig) prepare(ctx context.Context, r *rig) error {
 	}
 
 	for _, n := range r.bed.Nodes {
-		if err := dial(ctx, n, ports.Gateway); !errors.Is(err, syscall.ECONNREFUSED) {
+		if err := dial(ctx, n, state.DefaultGatewayPort); !errors.Is(err, syscall.ECONNREFUSED) {
 			return fmt.Errorf("connect to the gateway port of %s without exports: %v, want a refusal", n.Name, err)
 		}
 	}
@@ -99,7 +99,7 @@ func (g *regionRig) addRegion(ctx context.Context) error {
 	}
 
 	start := time.Now()
-	err = dial(ctx, g.us.server, ports.HTTP)
+	err = dial(ctx, g.us.server, state.DefaultHTTPPort)
 	if took := time.Since(start); err == nil && took < regionRoundTrip {
 		return fmt.Errorf("connecting to us took only %s", took)
 	}

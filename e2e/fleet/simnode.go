@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/agent/node"
-	"github.com/drover-io/drover/agent/peers"
+	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/jobspecs/sops"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/apply/git/gitfetch"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/gitfetch"
 	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/drover-io/drover/internal/sops"
+	"github.com/drover-io/drover/jobspecs/sops"
 )
 
 // sopsFiles generates the plain text of files.

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/agenttest"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"

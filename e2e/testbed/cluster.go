@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // joinTimeout limits each step of creating a secure cluster. It allows for a busy host.

@@ -7,12 +7,12 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 )
 
 // InNetNS runs fn in the network namespace at path. Sockets that fn creates belong to that namespace.
 func InNetNS(path string, fn func() error) (err error) {
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(path); err != nil {
 			err = fmt.Errorf("open network namespace %s: %w", path, err)

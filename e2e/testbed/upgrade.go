@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/upgrade"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // installBinary copies the binary to the machine's disk if Options.OwnBinaries is set.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
-	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/textfile"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // File describes a user-written file, for use in diagnostics.
@@ -54,11 +54,11 @@ func (f File) WrongKind(actual string) hcl.Diagnostics {
 		if name == "<stdin>" {
 			name = "compose.yml"
 		}
-		help = "Run it with `drover apply -f " + suggest.Quote(name) + "`. To convert it, run: drover convert " +
-			suggest.Quote(name) + " -o job.nomad.hcl"
+		help = "Run it with `drover apply -f " + wording.ShellQuote(name) + "`. To convert it, run: drover convert " +
+			wording.ShellQuote(name) + " -o job.nomad.hcl"
 	}
 	if actual == manifest && f.Kind == JobFile {
-		name := suggest.Quote(f.Name)
+		name := wording.ShellQuote(f.Name)
 		if f.Name == "<stdin>" {
 			name = "-"
 		}

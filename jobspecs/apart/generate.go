@@ -3,9 +3,9 @@ package apart
 import (
 	"context"
 
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/jobfile"
 )
 
 type generated struct {

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/kubernetes"
 	"github.com/drover-io/drover/state"
 )
 

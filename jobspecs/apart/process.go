@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/host/subprocess"
+	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/convert/deploy"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // boundPath is the source of a bind mount.
@@ -196,8 +196,8 @@ func (c *converter) copySource(p boundPath, target string) string {
 func (c *converter) fill(s *service, root, p boundPath, m mount) {
 	at, name, source := s.Name+".volumes", m.volume.name, c.localPath(root)
 	load := func(dir, entry string) []string {
-		return []string{suggest.Command("volume create", "", name) + " --node NODE", fmt.Sprintf("tar -C %s -c %s | %s",
-			suggest.Quote(dir), suggest.Quote(entry), suggest.Command("volume import", "", name))}
+		return []string{wording.Command("volume create", "", name) + " --node NODE", fmt.Sprintf("tar -C %s -c %s | %s",
+			wording.ShellQuote(dir), wording.ShellQuote(entry), wording.Command("volume import", "", name))}
 	}
 
 	switch _, err := os.Stat(source); {

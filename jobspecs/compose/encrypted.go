@@ -12,7 +12,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/drover-io/drover/internal/sops"
+	"github.com/drover-io/drover/jobspecs/sops"
 )
 
 // The values of an env file that SOPS has encrypted become placeholders as soon as they are read, whatever their names.

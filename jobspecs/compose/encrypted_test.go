@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/sops"
 )
 
 func sopsSample(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../internal/sops/testdata/" + name)
+	text, err := os.ReadFile("../sops/testdata/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 
-	"github.com/drover-io/drover/internal/sops"
-	"github.com/drover-io/drover/internal/task/varitem"
 	"github.com/drover-io/drover/internal/textfile"
+	"github.com/drover-io/drover/jobspecs/sops"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // ReadEnv reads files as Compose reads a service's env_file; later ones take precedence. environ has the format of
@@ -93,7 +93,7 @@ func (s Source) checkEnv(env map[string]string) error {
 		switch {
 		case name == "":
 			return fmt.Errorf("%s: a line has no name; write NAME=value", s.Name)
-		case !varitem.IsText([]byte(env[name])):
+		case !varref.IsText([]byte(env[name])):
 			return fmt.Errorf("%s: the value of %s is not text", s.Name, name)
 		}
 	}

@@ -12,10 +12,9 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/drover-io/drover/internal/hcltext"
-	"github.com/drover-io/drover/internal/nearest"
-	"github.com/drover-io/drover/internal/sops"
-	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/internal/textfile"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/sops"
 )
 
 // decode converts the file's text to UTF-8.
@@ -50,7 +49,7 @@ func (s Source) check() error {
 	case "":
 		return nil
 	case hcltext.JobFile:
-		return fmt.Errorf("%s: this is already a job file; run it: %s", s.Name, suggest.Command("job run", "", s.Name))
+		return fmt.Errorf("%s: this is already a job file; run it: %s", s.Name, wording.Command("job run", "", s.Name))
 	default:
 		return fmt.Errorf("%s: this is %s, not a Compose file", s.Name, kind)
 	}
@@ -143,7 +142,7 @@ func (in Input) unknownKeyError(file, keyPath string) error {
 	}
 	if isService && new(extension).fields()[key] != nil {
 		message += "; move it below " + extensionKey
-	} else if near := nearest.Name(key, known); near != "" && near != key {
+	} else if near := wording.Nearest(key, known); near != "" && near != key {
 		message += fmt.Sprintf("; did you mean %q?", near)
 	} else {
 		message += "; custom keys must start with x-"

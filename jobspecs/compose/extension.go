@@ -12,8 +12,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/internal/cron"
-	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -146,14 +146,14 @@ func (c *converter) checkExtensions(at string, all types.Extensions, section str
 		case key == extensionKey && !isAllowed:
 			c.refuse(at, "unknown key", "put it directly below a service, a volume or a secret, or give an anchor "+
 				"another name")
-		case key != extensionKey && isAllowed && nearest.Name(key, []string{extensionKey}) != "":
+		case key != extensionKey && isAllowed && wording.Nearest(key, []string{extensionKey}) != "":
 			c.note(at, "is ignored; did you mean "+extensionKey+"?")
 		}
 	}
 }
 
 func suggestKey(key string, known []string) string {
-	if near := nearest.Name(key, known); near != "" {
+	if near := wording.Nearest(key, known); near != "" {
 		return fmt.Sprintf("did you mean %q?", near)
 	}
 	return "the keys are " + strings.Join(known, ", ")

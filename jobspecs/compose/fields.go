@@ -10,8 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/convert/fieldtable"
-	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 )
 
 //go:embed fields.txt
@@ -21,10 +20,10 @@ var fieldsText string
 const projectSection = "Project"
 
 // sections returns the parsed table. Callers must not modify it.
-var sections = sync.OnceValue(func() []*fieldtable.Section { return fieldtable.Parse(fieldsText) })
+var sections = sync.OnceValue(func() []*hclgen.Section { return hclgen.ParseFieldTable(fieldsText) })
 
 // sectionOf returns the section for the keys below a path, or nil.
-func sectionOf(path string) *fieldtable.Section {
+func sectionOf(path string) *hclgen.Section {
 	for _, s := range sections() {
 		if s.Name == path {
 			return s
@@ -40,7 +39,7 @@ func keyPath(parent, key string) string {
 
 // checkKeys reports or refuses the keys below v that are not converted. at is the position of v, such as
 // services.web.ports.
-func (c *converter) checkKeys(at string, v reflect.Value, table *fieldtable.Section) {
+func (c *converter) checkKeys(at string, v reflect.Value, table *hclgen.Section) {
 	switch v = reflect.Indirect(v); v.Kind() {
 	case reflect.Slice:
 		for _, element := range v.Seq2() {
@@ -68,12 +67,12 @@ func (c *converter) checkKeys(at string, v reflect.Value, table *fieldtable.Sect
 	}
 }
 
-func (c *converter) checkValue(at string, v reflect.Value, f *fieldtable.Field) {
+func (c *converter) checkValue(at string, v reflect.Value, f *hclgen.Field) {
 	switch {
 	case isHarmless(v, f.Values):
-	case f.Treatment == fieldtable.Refused:
+	case f.Treatment == hclgen.Refused:
 		c.refuse(at, "is not supported: "+f.Text, f.Remedy)
-	case f.Treatment == fieldtable.Reported:
+	case f.Treatment == hclgen.Reported:
 		c.note(at, "is ignored: "+f.Text)
 	case f.Values != nil:
 		c.note(at, fmt.Sprintf("%.100q is ignored: %s", v, f.Remedy))

@@ -13,8 +13,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/schema"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/drover-io/drover/internal/convert/fieldtable"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 )
 
 // schemaKeys adds the keys that a node of the JSON schema allows, with their nodes. It looks through lists, and
@@ -45,7 +45,7 @@ func schemaKeys(root map[string]any, node any, keys map[string][]any) {
 	}
 }
 
-func fieldsOf(s *fieldtable.Section) (fields []*fieldtable.Field) {
+func fieldsOf(s *hclgen.Section) (fields []*hclgen.Field) {
 	for _, row := range s.Rows {
 		fields = append(fields, row.Fields...)
 	}
@@ -69,7 +69,7 @@ func TestTableMatchesSchema(t *testing.T) {
 		if table := sectionOf(path); table != nil {
 			for _, f := range fieldsOf(table) {
 				listed = append(listed, f.Name)
-				if f.Treatment == fieldtable.Converted {
+				if f.Treatment == hclgen.Converted {
 					visit(keyPath(path, f.Name), keys[f.Name])
 				}
 			}
@@ -154,7 +154,7 @@ func TestConvertedKeysChangeTheJob(t *testing.T) {
 		for _, f := range fieldsOf(s) {
 			path := keyPath(s.Name, f.Name)
 			_, found := pairs[path]
-			if !found && f.Treatment == fieldtable.Converted && sectionOf(path) == nil {
+			if !found && f.Treatment == hclgen.Converted && sectionOf(path) == nil {
 				t.Errorf("add %s to keySamples", path)
 			}
 		}
@@ -260,5 +260,5 @@ it starts with `+"`x-`"+`. Drover's own keys are below [`+"`x-drover`"+`](x-drov
 | ignored | It is omitted without a note. |
 
 The values in parentheses are the supported ones, and need no note. Other values of a converted key are reported.
-`+fieldtable.Markdown(sections()))
+`+hclgen.FieldTableMarkdown(sections()))
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 )
 
 // Limits on the files that are embedded in a job, which every server stores.

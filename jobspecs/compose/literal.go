@@ -3,7 +3,7 @@ package compose
 import (
 	"strings"
 
-	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 )
 
 // literal escapes a value of env, config, a probe or pre_stop, so that the node interpolates only its secrets.

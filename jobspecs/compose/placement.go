@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 var placementRule = regexp.MustCompile(`^\s*(\S+?)\s*(==|!=)\s*(.*?)\s*$`)
@@ -35,7 +35,7 @@ func (c *converter) placement(s *service, b *body) {
 		constraint.Set("value", m[3])
 		if strings.Contains(m[1], "labels.") {
 			c.note(at, "node labels correspond to the meta of agents",
-				suggest.Command("agent --meta", "",
+				wording.Command("agent --meta", "",
 					strings.TrimSuffix(strings.TrimPrefix(attribute(m[1]), "${meta."), "}")+"="+m[3]))
 		}
 	}

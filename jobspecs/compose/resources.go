@@ -8,7 +8,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 )
 
 const (

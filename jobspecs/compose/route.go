@@ -10,10 +10,10 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
-	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/jobspecs/jobfile"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // routeDelay is how long a container with host names keeps serving after its removal from the ingress, so that every

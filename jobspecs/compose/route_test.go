@@ -6,10 +6,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/jobspecs/jobfile"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 func routedGroup(t *testing.T, keys string) state.TaskGroup {

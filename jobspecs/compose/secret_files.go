@@ -13,10 +13,10 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/zclconf/go-cty/cty"
 
-	"github.com/drover-io/drover/internal/convert/hclgen"
-	"github.com/drover-io/drover/internal/suggest"
-	"github.com/drover-io/drover/internal/task/varitem"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/varref"
 )
 
 // contentItem is the item of a variable that holds a file.
@@ -24,7 +24,7 @@ const contentItem = "value"
 
 // readItem returns the template action that renders an item, without its delimiters.
 func readItem(path, item string) string {
-	if strings.HasSuffix(item, varitem.BinarySuffix) {
+	if strings.HasSuffix(item, varref.BinarySuffix) {
 		return fmt.Sprintf(" index (nomadVar %q) %q | print | base64Decode ", path, item)
 	}
 	return fmt.Sprintf(" (nomadVar %q).%s ", path, item)
@@ -32,7 +32,7 @@ func readItem(path, item string) string {
 
 // storeFile stores a file's content in a variable, and returns the template that renders it.
 func (c *converter) storeFile(at, path, content string) string {
-	item, value := varitem.Encode(contentItem, []byte(content))
+	item, value := varref.EncodeItem(contentItem, []byte(content))
 	return "{{" + readItem(path, c.store(at, path, item, value)) + "}}"
 }
 
@@ -47,7 +47,7 @@ func (c *converter) storeSecret(service, name string, o types.FileObjectConfig, 
 	case !c.in.Apply: // the file is encrypted, so the job file cannot read it
 		path := c.variablePath("secrets", name)
 		c.note(at, "is encrypted: its services wait until the variable "+path+" exists", "sops decrypt "+
-			suggest.Quote(relative(".", o.File))+" | "+suggest.Command("var put", "", path)+" "+contentItem+"=-")
+			wording.ShellQuote(relative(".", o.File))+" | "+wording.Command("var put", "", path)+" "+contentItem+"=-")
 		return "{{" + readItem(path, contentItem) + "}}"
 	case o.File != "":
 		content, err := readSecret(o.File)
@@ -75,7 +75,7 @@ func (c *converter) storeSecret(service, name string, o types.FileObjectConfig, 
 	// Projects share an external secret.
 	path := "secrets/" + cmp.Or(o.Name, name)
 	c.note(at, "is external: its services wait until the variable "+path+" exists",
-		suggest.Command("var put", "", path)+" "+contentItem+"=@FILE")
+		wording.Command("var put", "", path)+" "+contentItem+"=@FILE")
 	return "{{" + readItem(path, contentItem) + "}}"
 }
 

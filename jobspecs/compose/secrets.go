@@ -9,8 +9,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 	"github.com/drover-io/drover/state"
 )
 

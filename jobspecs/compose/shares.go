@@ -6,8 +6,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/host/netshare"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/netshare"
 )
 
 // noteShare reports how to create the volume for a network share of Docker's local driver, and returns its type. It
@@ -24,20 +24,20 @@ func (c *converter) noteShare(at string, v types.VolumeConfig) string {
 			kind = netshare.SMB
 		}
 		c.note(at, v.Name+" is a network share whose driver_opts cannot be converted: "+err.Error(),
-			"drover volume create "+suggest.Quote(v.Name)+" --type "+kind+" --source SOURCE")
+			"drover volume create "+wording.ShellQuote(v.Name)+" --type "+kind+" --source SOURCE")
 		return kind
 	}
 	var run []string
-	create := "drover volume create " + suggest.Quote(v.Name) + " --type " + share.Type + " --source " +
-		suggest.Quote(share.Source())
+	create := "drover volume create " + wording.ShellQuote(v.Name) + " --type " + share.Type + " --source " +
+		wording.ShellQuote(share.Source())
 	if len(share.Options) > 0 {
 		create += " --options " + strings.Join(share.Options, ",")
 	}
 	if login := share.Login; login.Username != "" {
 		path := "volumes/" + dnsName(v.Name)
-		put := "drover var put " + path + " " + suggest.Quote("username="+login.Username)
+		put := "drover var put " + path + " " + wording.ShellQuote("username="+login.Username)
 		if login.Domain != "" {
-			put += " " + suggest.Quote("domain="+login.Domain)
+			put += " " + wording.ShellQuote("domain="+login.Domain)
 		}
 		run = append(run, put+" password=PASSWORD")
 		create += " --credentials " + path

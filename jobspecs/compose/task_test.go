@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/task/jobcheck"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/jobcheck"
 	"github.com/drover-io/drover/state"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
 
-	"github.com/drover-io/drover/internal/convert/hclgen"
+	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 )
 
 // tmpfsMount is a file system in memory, from the key tmpfs or from a volume of that type.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/ingress/traefikfile"
+	"github.com/drover-io/drover/jobspecs/traefikfile"
 )
 
 var traefikImage = regexp.MustCompile(`(?:^|/)traefik(?::[^/]*)?(?:@.*)?$`)

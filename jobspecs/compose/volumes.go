@@ -9,7 +9,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // volume is a volume of the cluster.
@@ -99,7 +99,7 @@ func (c *converter) namedVolume(at, key string) *volume {
 	case bool(config.External):
 		v.perNode = v.name
 		c.note(at, v.name+" is an external volume: the service waits until it exists",
-			suggest.Command("volume create", "", v.name))
+			wording.Command("volume create", "", v.name))
 	case local && len(config.DriverOpts) == 0:
 		v.create, v.perNode = true, v.name
 	default:

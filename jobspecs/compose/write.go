@@ -1,6 +1,6 @@
 package compose
 
-import "github.com/drover-io/drover/internal/convert/hclgen"
+import "github.com/drover-io/drover/jobspecs/internal/hclgen"
 
 type body = hclgen.Body
 

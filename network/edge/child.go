@@ -19,11 +19,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/network/regioncert"
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/network/internal/gateway"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/regions"
+	"github.com/drover-io/drover/regions/gateway"
 	"github.com/drover-io/drover/state"
 )
 
@@ -107,7 +107,7 @@ type child struct {
 	agents    map[*net.UnixConn]bool // true once the agent has sent an update
 	agentSeen bool                   // an agent has connected
 	certs     []proxy.Pair
-	identity  *regioncert.Credentials
+	identity  *regions.Credentials
 	table     *state.NetTable
 	status    childStatus
 }

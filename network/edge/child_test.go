@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/network/internal/gateway"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/regions/gateway"
 )
 
 // A busy edge may read an update together with the sockets of the next one. It must not attribute them to the first

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/hostports"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/network/hostports"
 )
 
 // displacedExitTimeout limits the wait for a killed edge to release its sockets.

@@ -1,6 +1,6 @@
 // Package edge runs the DNS server and the ingress of a node. The DNS server resolves the names of the cluster's
 // services and pods, and forwards other queries to the machine's resolvers. Ingress requests are handled by package
-// network/proxy, and traffic between regions by package network/internal/gateway (regions.go).
+// ingress/proxy, and traffic between regions by package regions/gateway (regions.go).
 //
 // Both parse untrusted packets, so they run in a separate, unprivileged process, the edge, which keeps serving while
 // the agent is restarted or upgraded. The agent opens the sockets (sockets.go, process_sockets.go) and sends the edge

@@ -12,9 +12,9 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/network/internal/gateway"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/regions/gateway"
 	"github.com/drover-io/drover/state"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/network/internal/gateway"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/regions/gateway"
 )
 
 // listenerSet runs the DNS server and the proxy on the edge's sockets.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/network/hostports"
 )
 
 var errOtherAgent = errors.New("a machine has only one DNS address: run one agent per machine, or run this agent in " +

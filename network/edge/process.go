@@ -16,11 +16,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/limit"
-	"github.com/drover-io/drover/internal/logs/daemonlog"
-	"github.com/drover-io/drover/internal/network/hostports"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/network/hostports"
 	"github.com/drover-io/drover/state"
 )
 
@@ -313,7 +313,7 @@ func (p *Process) openAccessLog() (*os.File, error) {
 }
 
 func (p *Process) rotateLog() {
-	_ = daemonlog.Rotate(p.logFile(), maxLogSize) // the agent reports a failing disk
+	_ = atomicfile.RotateLog(p.logFile(), maxLogSize) // the agent reports a failing disk
 }
 
 // streamUpdates sends each new view to the edge and reads its responses, until ctx is canceled or the edge exits.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
 )
 
 // listenRetryInterval is how long to wait before retrying a port that was in use, but is not reserved.

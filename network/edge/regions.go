@@ -14,9 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/network/ports"
-	"github.com/drover-io/drover/internal/network/regions"
-	"github.com/drover-io/drover/network/internal/gateway"
+	"github.com/drover-io/drover/regions"
+	"github.com/drover-io/drover/regions/gateway"
 	"github.com/drover-io/drover/state"
 )
 
@@ -28,12 +27,12 @@ const regionNetwork = "region"
 // gatewayAddr returns the address at which other regions connect. A public address may be translated, so the socket
 // listens on all addresses, like the ingress.
 func (c *Config) gatewayAddr() listenAddr {
-	return listenAddr{regionNetwork, netip.AddrPortFrom(c.Web, ports.Gateway)}
+	return listenAddr{regionNetwork, netip.AddrPortFrom(c.Web, state.DefaultGatewayPort)}
 }
 
 // failoverAddr returns the address to which the kernel redirects connections that fail over.
 func (c *Config) failoverAddr() listenAddr {
-	return listenAddr{regionNetwork, netip.AddrPortFrom(c.Addr.Addr(), ports.Gateway)}
+	return listenAddr{regionNetwork, netip.AddrPortFrom(c.Addr.Addr(), state.DefaultGatewayPort)}
 }
 
 // isGateway reports whether other regions must be able to connect to this node.
@@ -52,7 +51,7 @@ func (v *View) isGateway() bool {
 
 // regionSockets returns the sockets that a View requires for traffic between regions.
 func (c *Config) regionSockets(v View, open socketSet) (wanted []listenAddr) {
-	if slices.Contains(v.Taken, ports.Gateway) {
+	if slices.Contains(v.Taken, state.DefaultGatewayPort) {
 		return nil
 	}
 	stays := func(addr listenAddr) bool { return open[addr] != nil && (v.Table == nil || v.Old) }
@@ -71,8 +70,8 @@ func (c *Config) regionSockets(v View, open socketSet) (wanted []listenAddr) {
 
 // regionSocketProblem returns why a socket for traffic between regions is not open, or "".
 func (p *Process) regionSocketProblem(addr listenAddr) string {
-	if slices.Contains(p.currentView().Taken, ports.Gateway) {
-		return fmt.Sprintf("an allocation is using port %d: stop it", ports.Gateway)
+	if slices.Contains(p.currentView().Taken, state.DefaultGatewayPort) {
+		return fmt.Sprintf("an allocation is using port %d: stop it", state.DefaultGatewayPort)
 	}
 	if err := p.listenFailures[addr].err; err != nil {
 		return err.Error()

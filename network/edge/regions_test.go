@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/regioncert"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,18 +22,18 @@ import (
 func regionView(n *node, name string) (View, state.NetPeer) {
 	public, key, _ := ed25519.GenerateKey(rand.Reader)
 	template := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	var ca regioncert.Issuer
+	var ca regions.CertIssuer
 	ca.Key, _ = x509.MarshalPKCS8PrivateKey(key)
 	ca.Certificate, _ = x509.CreateCertificate(rand.Reader, template, template, public, key)
 
-	nodeKey, nodePublic, _ := regioncert.NewKey()
-	chain, err := ca.Issue(regioncert.Identity{Role: regioncert.Gateway, Region: name, NodeID: "n1"}, nodePublic,
+	nodeKey, nodePublic, _ := regions.NewKey()
+	chain, err := ca.Issue(regions.Identity{Role: regions.Gateway, Region: name, NodeID: "n1"}, nodePublic,
 		time.Now())
 	if err != nil {
 		n.t.Fatal(err)
 	}
 
-	v := View{Table: ingressTable(n.t), NodeID: "n1", Credentials: &regioncert.Credentials{Key: nodeKey, Chain: chain}}
+	v := View{Table: ingressTable(n.t), NodeID: "n1", Credentials: &regions.Credentials{Key: nodeKey, Chain: chain}}
 	v.Table.Nodes[0].ID, v.Table.Services[0].Endpoints[0].Listen = "n1", 80
 	v.Table.Services[0].Endpoints[0].Exports = "eu"
 	return v, state.NetPeer{Name: name, Authorities: [][]byte{ca.Certificate},

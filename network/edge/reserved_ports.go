@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/hostports"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/network/hostports"
 )
 
 const (
@@ -94,7 +94,7 @@ func (c *Config) describeReservations(all []hostports.Reservation, wanted []list
 	verb := "ingress take-port " + strings.Join(slices.Compact(numbers), " ")
 	return fmt.Sprintf("%s: to replace that program, disable it and run `%s`; to keep it, move the ingress to other "+
 		"ports with `drover ingress entrypoint set`", strings.Join(facts, " and "),
-		suggest.Command(verb+" --node", "", c.NodeName))
+		wording.Command(verb+" --node", "", c.NodeName))
 }
 
 // Reservations returns the ports that the ingress leaves to other programs, whether or not a route needs them.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/drover-io/drover/internal/network/hostports"
+	"github.com/drover-io/drover/network/hostports"
 )
 
 // startWebServer makes another program listen on port 80, until stop is called.

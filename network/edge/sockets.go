@@ -12,7 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/network/hostports"
-	"github.com/drover-io/drover/internal/network/ports"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/network/hostports"
+	"github.com/drover-io/drover/state"
 )
 
 // status is the agent's view of the edge's health. It is guarded by Process.mu.
@@ -213,7 +213,7 @@ func (p *Process) Answers() bool {
 func (p *Process) Free(ctx context.Context, port int) error {
 	tcp := p.cfg.ingressAddr(port)
 	names := []string{tcp.String(), listenAddr{"udp", tcp.addr}.String()}
-	if port == ports.Gateway {
+	if port == state.DefaultGatewayPort {
 		names = append(names, p.cfg.gatewayAddr().String(), p.cfg.failoverAddr().String())
 	}
 	hasPort := func(addr string) bool { return slices.Contains(names, addr) }

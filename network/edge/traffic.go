@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/state"
 )
 

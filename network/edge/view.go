@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/network/netdiff"
-	"github.com/drover-io/drover/internal/network/regioncert"
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/netview"
 )
 
 // View is the configuration that an edge serves from.
@@ -27,7 +27,7 @@ type View struct {
 	Agent   Agent
 
 	NodeID      string
-	Credentials *regioncert.Credentials // for traffic between regions; nil keeps those that the edge has
+	Credentials *regions.Credentials // for traffic between regions; nil keeps those that the edge has
 
 	MaxConnsPerClient int // at each port of the ingress; 0 means no limit
 
@@ -68,8 +68,8 @@ type update struct {
 	SameOwners bool `json:",omitempty"` // Rest omits the unchanged owners
 	Traffic    bool `json:",omitempty"` // requests the traffic counters
 
-	SameRegions bool                    `json:",omitempty"` // Rest omits the unchanged regions
-	Credentials *regioncert.Credentials `json:",omitempty"` // nil if unchanged
+	SameRegions bool                 `json:",omitempty"` // Rest omits the unchanged regions
+	Credentials *regions.Credentials `json:",omitempty"` // nil if unchanged
 
 	Agent    Agent              `json:",omitzero"`
 	Pause    []state.ServiceKey `json:",omitempty"` // services to pause before the counters are read
@@ -96,7 +96,7 @@ func diff(prev, next View) update {
 	if next.Table == nil {
 		return u
 	}
-	rest := netdiff.WithoutServices(next.Table)
+	rest := netview.WithoutServices(next.Table)
 	rest.Isolation, rest.Relays, rest.Access = nil, nil, nil // the edge does not use them
 	if i := next.Table.Isolation; i != nil && len(i.Untrusted)+len(i.Ambiguous) > 0 {
 		rest.Isolation = &state.NetIsolation{Untrusted: i.Untrusted, Ambiguous: i.Ambiguous}
@@ -115,7 +115,7 @@ func diff(prev, next View) update {
 		}
 		old = prev.Table.Services
 	}
-	for before, after := range netdiff.Services(old, next.Table.Services) {
+	for before, after := range netview.ChangedServices(old, next.Table.Services) {
 		if after == nil {
 			u.Gone = append(u.Gone, serviceKey(before))
 		} else if before == nil || !reflect.DeepEqual(before, after) {

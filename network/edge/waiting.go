@@ -3,7 +3,7 @@ package edge
 import (
 	"context"
 
-	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/state"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/procstate"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/proc"
 )
 
 // The watchdog counts ticks instead of reading a clock, so that time during which the agent itself did not run does not
@@ -28,11 +28,11 @@ var errHung = errors.New("it hung and was killed")
 // stall is what the watchdog has observed since the edge's last response.
 type stall struct {
 	ticks, idle int
-	first, last procstate.Sample
+	first, last proc.Sample
 }
 
 // add records the sample of one tick.
-func (s *stall) add(now procstate.Sample) {
+func (s *stall) add(now proc.Sample) {
 	if s.ticks == 0 {
 		s.first, s.last = now, now
 	}
@@ -62,7 +62,7 @@ func (p *Process) runWatchdog(ctx context.Context, ctl *controlConn) {
 			s, seen = stall{}, responses
 			continue
 		}
-		s.add(procstate.Read(ctl.pid))
+		s.add(proc.ReadSample(ctl.pid))
 		if s.hung() {
 			ctl.hung.Store(true)
 			if err := ctl.signalKill(); err != nil {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/drover-io/drover/internal/network/netdiff"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/netview"
 )
 
 // Domain is the DNS domain of the cluster. Services are named SERVICE.NAMESPACE.drover.internal. The top-level domain
@@ -81,11 +81,11 @@ func (z *Zone) with(table *state.NetTable, direct bool) *Zone {
 	next := *z
 	next.table, next.direct = table, direct
 	sameAliases := true
-	for before, after := range netdiff.Services(z.table.Services, table.Services) {
+	for before, after := range netview.ChangedServices(z.table.Services, table.Services) {
 		if before == nil || after == nil {
 			return NewZone(table, direct)
 		}
-		sameAliases = sameAliases && netdiff.SameSlice(before.Aliases, after.Aliases)
+		sameAliases = sameAliases && netview.SameSlice(before.Aliases, after.Aliases)
 	}
 	if !sameAliases {
 		next.aliases, next.projects = indexAliases(table), indexProjects(table)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/network/shortnames"
+	"github.com/drover-io/drover/status/netview"
 )
 
 // shortDomain is the search domain for names such as db.prod. With Domain in its place, a
@@ -51,7 +51,7 @@ func (z *Zone) capturesSearch(name string, t target, client string) bool {
 			return false
 		}
 		_, ambiguous := z.lookupShort(short, client)
-		return ambiguous || shortnames.MayBePublic(short) || strings.EqualFold(owner, searcher)
+		return ambiguous || netview.MayBePublic(short) || strings.EqualFold(owner, searcher)
 	})
 }
 
@@ -89,7 +89,7 @@ func (z *Zone) lookupShort(name, client string) (target, bool) {
 // permits reports whether a short name may resolve to a target for a client.
 func (z *Zone) permits(name string, t target, client string) bool {
 	owner := t.service.Namespace
-	return owner == client || z.rank(owner) == trusted || !shortnames.MayBePublic(name)
+	return owner == client || z.rank(owner) == trusted || !netview.MayBePublic(name)
 }
 
 // findQualified resolves a name that ends in a namespace by calling find with the two parts.

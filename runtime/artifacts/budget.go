@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/health/condition"
 	"github.com/drover-io/drover/internal/limit"
-	"github.com/drover-io/drover/internal/task/sources"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/sources"
+	"github.com/drover-io/drover/status/condition"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/task/sources"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/sources"
 )
 
 // errPermanent marks errors that a retry would not fix.

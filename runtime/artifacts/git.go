@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/task/sources"
+	"github.com/drover-io/drover/state/sources"
 )
 
 // clone clones a Git repository with its submodules.

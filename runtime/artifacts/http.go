@@ -15,8 +15,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/netguard"
-	"github.com/drover-io/drover/internal/task/sources"
+	"github.com/drover-io/drover/internal/netguard"
+	"github.com/drover-io/drover/state/sources"
 )
 
 const (

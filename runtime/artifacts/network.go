@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/network/netguard"
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/runtime"
 )
 

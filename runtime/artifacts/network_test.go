@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/drover-io/drover/internal/network/netguard"
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"

@@ -16,9 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/host/sandbox"
-	"github.com/drover-io/drover/internal/host/subprocess"
-	"github.com/drover-io/drover/internal/network/netguard"
+	"github.com/drover-io/drover/internal/netguard"
+	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -44,8 +43,8 @@ type result struct {
 
 // runProcess fetches an artifact into dir, or unpacks the one that is there.
 func runProcess(ctx context.Context, dir string, d runtime.Download, unpack bool) error {
-	cmd := exec.CommandContext(ctx, sandbox.Exe, Command, getArg)
-	cmd.Dir, cmd.Env = dir, sandbox.Environment()
+	cmd := exec.CommandContext(ctx, subprocess.SandboxExe, Command, getArg)
+	cmd.Dir, cmd.Env = dir, subprocess.DownloadEnvironment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if os.Geteuid() == 0 {
 		cmd.Args[2] = enterArg
@@ -143,14 +142,14 @@ func enterSandbox() error {
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("0"), 0); err != nil {
 		return fmt.Errorf("reset OOM score: %w", err)
 	}
-	if err := unix.Mount(".", sandbox.Dir, "", unix.MS_BIND, ""); err != nil {
-		return fmt.Errorf("mount download directory at %s: %w", sandbox.Dir, err)
+	if err := unix.Mount(".", subprocess.SandboxDir, "", unix.MS_BIND, ""); err != nil {
+		return fmt.Errorf("mount download directory at %s: %w", subprocess.SandboxDir, err)
 	}
-	if err := sandbox.Enter(); err != nil {
+	if err := subprocess.EnterSandbox(); err != nil {
 		return err
 	}
 
-	err := syscall.Exec(sandbox.Exe, []string{sandbox.Exe, Command, getArg}, os.Environ())
+	err := syscall.Exec(subprocess.SandboxExe, []string{subprocess.SandboxExe, Command, getArg}, os.Environ())
 	return fmt.Errorf("re-execute download process: %w", err)
 }
 
@@ -166,6 +165,6 @@ func serve(stdin io.Reader) error {
 	if err := in.Decode(&d); err != nil {
 		return fmt.Errorf("read download request: %w", err)
 	}
-	sandbox.ExitWithAgent(stdin)
+	subprocess.ExitWithAgent(stdin)
 	return get(d)
 }

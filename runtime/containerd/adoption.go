@@ -16,8 +16,7 @@ import (
 
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/runtime/containerd/exitnote"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/runtime/containerd/internal/shim"
 )
 
@@ -143,7 +142,7 @@ func (d *Driver) adopt(ctx context.Context, s *session, cc client.Container, cgr
 	for failures := 0; ; {
 		task, err := cc.Task(ctx, nil)
 		_, held := d.held.handles.Load(id)
-		_, exited, _ := exitnote.Read(exitsDir(s.address), id) // exitWithoutTask reports the error
+		_, exited, _ := shim.ReadExitNote(exitsDir(s.address), id) // exitWithoutTask reports the error
 		if !errdefs.IsNotFound(err) || !held || exited || failures == maxAdoptionFailures || request.Err() != nil {
 			return task, err
 		}
@@ -154,7 +153,7 @@ func (d *Driver) adopt(ctx context.Context, s *session, cc client.Container, cgr
 			d.log.Warn("the shim of a container died; a new shim has adopted the container", "container", id)
 			continue
 		}
-		if !isNameInUse(errgrpc.ToNative(err), id) && !daemonerr.IsUnavailable(err) {
+		if !isNameInUse(errgrpc.ToNative(err), id) && !images.IsDaemonUnavailable(err) {
 			d.log.Warn("cannot replace the dead shim of a container", "container", id, "error", err)
 			failures++
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/containerd/containerd/v2/contrib/apparmor"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -21,9 +21,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 const (
@@ -56,7 +56,7 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 		return -1, fmt.Errorf("run command in container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return -1, daemonerr.Wrap(err, "look up container %s", name)
+		return -1, images.WrapDaemonError(err, "look up container %s", name)
 	}
 	c := &command{Command: cmd, ctx: context.WithoutCancel(ctx), name: name, id: "command-" + randomID(),
 		allocID: spec.ID.AllocID, started: make(chan struct{})}
@@ -108,14 +108,14 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 	markStarted := sync.OnceFunc(func() { close(c.started) })
 	defer markStarted()
 	if c.process, err = task.Exec(startCtx, c.id, ps, io); err != nil {
-		return -1, daemonerr.Wrap(err, "create command in container %s", c.name)
+		return -1, images.WrapDaemonError(err, "create command in container %s", c.name)
 	}
 	defer c.remove(ctx)
 	waitCtx, cancelWait := context.WithCancel(c.ctx)
 	defer cancelWait()
 	exits, err := c.process.Wait(waitCtx)
 	if err != nil {
-		return -1, daemonerr.Wrap(err, "wait for command in container %s", c.name)
+		return -1, images.WrapDaemonError(err, "wait for command in container %s", c.name)
 	}
 	if err := c.process.Start(startCtx); err != nil {
 		if startCtx.Err() != nil {
@@ -134,7 +134,7 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 		code, _, err := st.Result()
 		if err != nil {
 			c.kill(exits)
-			return -1, daemonerr.Wrap(err, "wait for command in container %s", c.name)
+			return -1, images.WrapDaemonError(err, "wait for command in container %s", c.name)
 		}
 		d.draining.Store(done, c.name)
 		defer d.draining.Delete(done)
@@ -156,7 +156,7 @@ func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Pro
 		err = restoreWithheld(spec)
 	}
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "read spec of container %s", c.name)
+		return nil, images.WrapDaemonError(err, "read spec of container %s", c.name)
 	}
 	p := *spec.Process
 	p.Args = c.Args
@@ -361,7 +361,7 @@ func (c *command) killTree() {
 	}
 
 	_ = syscall.Kill(pid, syscall.SIGSTOP) // otherwise a shell would continue with its next command
-	proctree.KillDescendants(pid)
+	proc.KillDescendants(pid)
 	_ = syscall.Kill(pid, syscall.SIGKILL)
 }
 
@@ -392,7 +392,7 @@ func (c *command) startError(err error) (int, error) {
 	case strings.Contains(err.Error(), "not running"), errdefs.IsNotFound(err):
 		return -1, fmt.Errorf("run command in container %s: %w", c.name, runtime.ErrNotFound)
 	}
-	return -1, daemonerr.Wrap(err, "start command in container %s", c.name)
+	return -1, images.WrapDaemonError(err, "start command in container %s", c.name)
 }
 
 // sweepCommands kills the commands that a crashed agent left running.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
 )
@@ -208,8 +208,8 @@ func checkCanceledCommands(t *testing.T, d *Driver, spec runtime.TaskSpec, first
 		waitfor.Until(t, "the command returns", returned.Load)
 		if mode == "run" {
 			waitfor.Until(t, "the child has exited", func() bool {
-				return !slices.ContainsFunc(proctree.Children(firstPID), func(pid int) bool {
-					st, err := proctree.ReadStat(pid)
+				return !slices.ContainsFunc(proc.Children(firstPID), func(pid int) bool {
+					st, err := proc.ReadStat(pid)
 					return err == nil && !st.Exited
 				})
 			})

@@ -7,9 +7,9 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // lookUpUser resolves the user of a command like that of a task. It reads the container's root file system without its
@@ -21,11 +21,11 @@ func (d *Driver) lookUpUser(ctx context.Context, s *session, spec runtime.TaskSp
 	}
 	cc, err := s.ContainerService().Get(ctx, c.name)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "look up container %s", c.name)
+		return nil, images.WrapDaemonError(err, "look up container %s", c.name)
 	}
 	mounts, err := s.SnapshotService(cc.Snapshotter).Mounts(ctx, cc.SnapshotKey)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "look up the files of container %s", c.name)
+		return nil, images.WrapDaemonError(err, "look up the files of container %s", c.name)
 	}
 
 	// The lookups of a container share one mount point, which its removal cleans up.

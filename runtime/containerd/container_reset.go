@@ -8,7 +8,7 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 var _ runtime.Resetter = (*Driver)(nil)
@@ -26,7 +26,7 @@ func (d *Driver) reset(ctx context.Context, s *session, id string) error {
 		return d.removeLeftovers(ctx, s, id)
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "look up container %s", id)
+		return images.WrapDaemonError(err, "look up container %s", id)
 	}
 
 	defer d.removed.add(allocOf(id))
@@ -38,7 +38,7 @@ func (d *Driver) reset(ctx context.Context, s *session, id string) error {
 	}
 
 	_, err = cc.SetLabels(ctx, map[string]string{labelUnstarted: "true"})
-	return daemonerr.Wrap(err, "reset container %s", id)
+	return images.WrapDaemonError(err, "reset container %s", id)
 }
 
 // removeIfOutdated removes a container that was reset, unless its writable layer is on top of img. The changes to one
@@ -46,12 +46,12 @@ func (d *Driver) reset(ctx context.Context, s *session, id string) error {
 func (d *Driver) removeIfOutdated(ctx context.Context, s *session, id string, img client.Image) error {
 	layers, err := img.RootFS(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "read the layers of image %s", img.Name())
+		return images.WrapDaemonError(err, "read the layers of image %s", img.Name())
 	}
 
 	layer, err := s.SnapshotService(s.snapshotter).Stat(ctx, id)
 	if err != nil && !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "look up the writable layer of container %s", id)
+		return images.WrapDaemonError(err, "look up the writable layer of container %s", id)
 	}
 	if err == nil && layer.Parent == identity.ChainID(layers).String() {
 		return nil

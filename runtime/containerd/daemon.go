@@ -19,9 +19,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/runtime/containerd/exitnote"
+	"github.com/drover-io/drover/internal/proc"
+	"github.com/drover-io/drover/runtime/containerd/internal/shim"
 )
 
 const (
@@ -178,7 +178,7 @@ func (d *Daemon) startOnce(ctx context.Context) error {
 // their working directory.
 func (d *Daemon) processes() []processID {
 	var found []processID
-	for _, pid := range proctree.All() {
+	for _, pid := range proc.All() {
 		if !isDaemonCommand(pid) || !sameFile(fmt.Sprintf("/proc/%d/cwd", pid), d.cfg.Dir) {
 			continue
 		}
@@ -316,7 +316,7 @@ func ignoreState(_ *os.ProcessState, err error) error { return err }
 func (d *Daemon) environment(from []string, bin string) []string {
 	path := bin
 	// Shims write the spec of each command to the runtime directory, or else to /tmp, whose disk may be full.
-	env := []string{exitnote.DirEnv + "=" + d.ExitsDir(), "XDG_RUNTIME_DIR=" + d.state}
+	env := []string{shim.ExitNoteDirEnv + "=" + d.ExitsDir(), "XDG_RUNTIME_DIR=" + d.state}
 	for _, kv := range from {
 		switch key, value, _ := strings.Cut(kv, "="); {
 		case key == "PATH":

@@ -14,7 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // snapshotRefPrefix starts the labels that tie a blob to its unpacked layers, which exist only in one daemon.
@@ -125,7 +125,7 @@ func (m *move) copyImages(ctx context.Context) (count int, err error) {
 func (m *move) copyBetween(ctx context.Context, from, to *session) (int, error) {
 	rows, err := from.ImageService().List(ctx)
 	if err != nil {
-		return 0, daemonerr.Wrap(err, "list images")
+		return 0, images.WrapDaemonError(err, "list images")
 	}
 	var blobs []content.Info
 	err = from.ContentStore().Walk(ctx, func(info content.Info) error {
@@ -133,12 +133,12 @@ func (m *move) copyBetween(ctx context.Context, from, to *session) (int, error) 
 		return nil
 	})
 	if err != nil {
-		return 0, daemonerr.Wrap(err, "list blobs")
+		return 0, images.WrapDaemonError(err, "list blobs")
 	}
 
 	leased, release, err := to.withImportLease(ctx)
 	if err != nil {
-		return 0, daemonerr.Wrap(err, "create a lease")
+		return 0, images.WrapDaemonError(err, "create a lease")
 	}
 	defer func() { _ = release(ctx) }() // on failure, the lease expires
 
@@ -149,13 +149,13 @@ func (m *move) copyBetween(ctx context.Context, from, to *session) (int, error) 
 		case errdefs.IsFailedPrecondition(err): // the node fetches it again, as it would have in the host's daemon
 			m.cfg.Logger.Warn("skipping a damaged blob", "digest", blob.Digest, "error", err)
 		case err != nil:
-			return 0, daemonerr.Wrap(err, "copy blob %s", blob.Digest)
+			return 0, images.WrapDaemonError(err, "copy blob %s", blob.Digest)
 		}
 	}
 
 	for _, row := range rows {
 		if _, err := to.saveImage(ctx, row); err != nil {
-			return 0, daemonerr.Wrap(err, "store image %s", row.Name)
+			return 0, images.WrapDaemonError(err, "store image %s", row.Name)
 		}
 	}
 	return len(rows), nil

@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
-	"github.com/drover-io/drover/internal/logs/daemonlog"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -35,7 +35,7 @@ func (d *Driver) Maintain(ctx context.Context) error {
 			err = fmt.Errorf("replace process %d, which runs another version: %w", p.pid, err)
 		}
 	}
-	return errors.Join(err, daemonlog.Rotate(daemon.LogFile(), maxDaemonLog))
+	return errors.Join(err, atomicfile.RotateLog(daemon.LogFile(), maxDaemonLog))
 }
 
 // outdatedDaemon reports whether the daemon runs another binary than the agent, and a new daemon would not. A binary

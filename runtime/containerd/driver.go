@@ -26,9 +26,8 @@ import (
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/exitnote"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/runtime/containerd/internal/shim"
 )
 
 // HostAddress is the default socket of the host's containerd.
@@ -196,7 +195,7 @@ func (c Config) dir() string { return filepath.Join(c.DataDir, "containerd") }
 func (d *Driver) ownContainers(ctx context.Context, s *session, filters ...string) ([]containers.Container, error) {
 	all := append([]string{`labels."` + runtime.LabelNode + `"==` + quote(d.cfg.NodeID)}, filters...)
 	list, err := s.ContainerService().List(ctx, strings.Join(all, ","))
-	return list, daemonerr.Wrap(err, "list containers")
+	return list, images.WrapDaemonError(err, "list containers")
 }
 
 const listTimeout = 30 * time.Second
@@ -215,7 +214,7 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	}
 	running, err := s.TaskService().List(ctx, &tasks.ListTasksRequest{})
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list tasks")
+		return nil, images.WrapDaemonError(err, "list tasks")
 	}
 	procs := map[string]*tasktypes.Process{}
 	for _, p := range running.Tasks {
@@ -287,7 +286,7 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 		return d.removeLeftovers(ctx, s, id)
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "look up container %s", id)
+		return images.WrapDaemonError(err, "look up container %s", id)
 	}
 	defer d.removed.add(allocOf(id))
 	if err := d.removeRun(ctx, s, cc); err != nil {
@@ -295,7 +294,7 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 	}
 	d.removeLayer(ctx, s, id)
 	if err := cc.Delete(ctx, client.WithSnapshotCleanup); err != nil && !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "delete container %s", id)
+		return images.WrapDaemonError(err, "delete container %s", id)
 	}
 	return d.removeLeftovers(ctx, s, id)
 }
@@ -307,7 +306,7 @@ func (d *Driver) removeRun(ctx context.Context, s *session, cc client.Container)
 	d.held.prevent(id)
 	d.output.checkTask(ctx, s, id) // its pipes are about to be closed
 	if err := removeTask(ctx, s, cc); err != nil {
-		return daemonerr.Wrap(err, "delete task of container %s", id)
+		return images.WrapDaemonError(err, "delete task of container %s", id)
 	}
 	if spec, err := cc.Spec(ctx); err == nil && spec.Linux != nil {
 		if err := removeCgroup(ctx, cgroupRoot, spec.Linux.CgroupsPath, &d.creating); err != nil {
@@ -326,10 +325,10 @@ func (d *Driver) removeLeftovers(ctx context.Context, s *session, id string) err
 		return err
 	}
 	if err := s.LeasesService().Delete(ctx, leases.Lease{ID: id}); err != nil && !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "delete lease of container %s", id)
+		return images.WrapDaemonError(err, "delete lease of container %s", id)
 	}
 	if err := s.SnapshotService(s.snapshotter).Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "delete snapshot of container %s", id)
+		return images.WrapDaemonError(err, "delete snapshot of container %s", id)
 	}
 	return d.removeRunState(s, id)
 }
@@ -349,7 +348,7 @@ func (d *Driver) removeRunState(s *session, id string) error {
 			return err
 		}
 	}
-	return errors.Join(d.forgetHeld(s, id), exitnote.Remove(exitsDir(s.address), id))
+	return errors.Join(d.forgetHeld(s, id), shim.RemoveExitNote(exitsDir(s.address), id))
 }
 
 // removeTask kills and deletes a container's task. It retries, because the shim may be starting or may have exited.

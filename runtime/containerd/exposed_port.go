@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/oci"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // tcpPorts returns the TCP ports among an image's ExposedPorts, such as "80/tcp", in ascending order.
@@ -53,7 +53,7 @@ func (d *Driver) ExposedPorts(ctx context.Context, id runtime.TaskID) ([]uint16,
 func exposedPort(ctx context.Context, s *session, id string) (uint16, error) {
 	c, err := s.ContainerService().Get(ctx, id)
 	if err != nil {
-		return 0, daemonerr.Wrap(err, "look up container %s", id)
+		return 0, images.WrapDaemonError(err, "look up container %s", id)
 	}
 
 	port, _ := strconv.ParseUint(c.Labels[runtime.LabelExposedPort], 10, 16) // older agents set no label

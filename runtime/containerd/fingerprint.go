@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/platform"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -68,7 +68,7 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 		fp.Attributes[k] = v
 	}
 	if arches := emulatedArchitectures(binfmtDir); len(arches) > 0 {
-		fp.Attributes[platform.EmulatedAttribute] = strings.Join(arches, ",")
+		fp.Attributes[taskconfig.EmulatedAttribute] = strings.Join(arches, ",")
 	}
 	maps.Copy(fp.Attributes, d.cfg.Policy.attributes())
 	return fp
@@ -87,7 +87,7 @@ func (d *Driver) queryVersion(ctx context.Context) (*session, string, error) {
 		retry := err != nil && s.embedded && try < versionAttempts && pause.For(ctx, versionRetryDelay) == nil
 		cancel()
 		if !retry {
-			return s, cleanVersion(v.Version), daemonerr.Wrap(err, "get version of containerd at %s", s.address)
+			return s, cleanVersion(v.Version), images.WrapDaemonError(err, "get version of containerd at %s", s.address)
 		}
 	}
 }

@@ -22,12 +22,11 @@ import (
 	"github.com/distribution/reference"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/task/sources"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/state/sources"
 )
 
 // fileImagePrefix starts the names of images loaded from files. The file's hash follows, so a replaced file is a new
@@ -177,10 +176,10 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 		return nil, nil
 	}
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "look up image %s", name)
+		return nil, images.WrapDaemonError(err, "look up image %s", name)
 	}
 	if err := checkPlatformImported(ctx, img); err != nil {
-		if daemonerr.IsUnavailable(err) {
+		if images.IsDaemonUnavailable(err) {
 			return nil, err
 		}
 		return nil, nil // the platform may have been imported on another node since
@@ -194,14 +193,14 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 
 	ctx, release, err := s.withImportLease(ctx)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "unpack image %s", name)
+		return nil, images.WrapDaemonError(err, "unpack image %s", name)
 	}
 	defer func() { _ = release(ctx) }() // on failure, the lease expires
 
 	// The image may be incomplete after an interrupted pull or removed content. In that case it is fetched again.
 	if err := img.Unpack(ctx, s.snapshotter, s.durably()); err != nil {
-		if daemonerr.IsUnavailable(err) {
-			return nil, daemonerr.Wrap(err, "unpack image %s", name)
+		if images.IsDaemonUnavailable(err) {
+			return nil, images.WrapDaemonError(err, "unpack image %s", name)
 		}
 		return nil, s.verifyBlobs(ctx, img)
 	}
@@ -259,21 +258,21 @@ func importFile(ctx context.Context, s *session, path, name string, files *runti
 	defer f.Close()
 	ctx, release, err := s.withImportLease(ctx) // protects content that no image references yet from garbage collection
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "import image file %s", path)
+		return nil, images.WrapDaemonError(err, "import image file %s", path)
 	}
 	defer func() { _ = release(ctx) }() // on failure, the lease expires
 	in := &images.ImportStore{Store: s.ContentStore(), Prefix: fileRefPrefix + uuid.New().String() + "-"}
 	target, err := importIndex(ctx, in, f)
 	if err != nil {
 		in.AbortAll(context.WithoutCancel(ctx))
-		return nil, daemonerr.Wrap(err, "import image file %s", path)
+		return nil, images.WrapDaemonError(err, "import image file %s", path)
 	}
 	labels := map[string]string{labelLayersVerified: "true"}
 	img, err := s.saveImage(ctx, c8dimages.Image{Name: name, Target: target, Labels: labels})
 	if err == nil {
 		err = img.Unpack(ctx, s.snapshotter, s.durably())
 	}
-	return img, daemonerr.Wrap(err, "unpack image file %s", path)
+	return img, images.WrapDaemonError(err, "unpack image file %s", path)
 }
 
 // importIndex stores the file's content and returns its index, which must hold exactly one image for this platform.

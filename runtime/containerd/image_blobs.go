@@ -17,7 +17,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
@@ -125,7 +124,7 @@ func (d *Driver) NoteImage(ctx context.Context, img state.Image) error {
 		return nil
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "look up image %s", img.Digest)
+		return images.WrapDaemonError(err, "look up image %s", img.Digest)
 	}
 
 	verified := row.Labels[labelLayersVerified]
@@ -134,7 +133,7 @@ func (d *Driver) NoteImage(ctx context.Context, img state.Image) error {
 	}
 	row.Labels[labelLayersVerified] = verified
 	_, err = s.ImageService().Update(ctx, row, "labels")
-	return daemonerr.Wrap(err, "update labels of image %s", img.Digest)
+	return images.WrapDaemonError(err, "update labels of image %s", img.Digest)
 }
 
 // HeldImages returns the images of this cluster that are complete on this node.
@@ -146,7 +145,7 @@ func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 	d.sweepOnce(ctx, s)
 	rows, err := s.ImageService().List(ctx, `labels."`+labelImported+`"==`+quote(d.clusterLabel()))
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list imported images")
+		return nil, images.WrapDaemonError(err, "list imported images")
 	}
 	var out []state.Image
 	for _, row := range rows {
@@ -159,8 +158,8 @@ func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 		switch {
 		case err == nil:
 			out = append(out, img)
-		case daemonerr.IsUnavailable(err):
-			return nil, daemonerr.Wrap(err, "verify image %s", img.Digest)
+		case images.IsDaemonUnavailable(err):
+			return nil, images.WrapDaemonError(err, "verify image %s", img.Digest)
 		default:
 			d.log.Warn("an imported image is no longer complete", "image", img.Digest, "error", err)
 		}
@@ -206,7 +205,7 @@ func (d *Driver) DropImage(ctx context.Context, dgst string) error {
 	d.invalidateComplete(dgst)
 	err = s.ImageService().Delete(ctx, importedName(dgst), c8dimages.SynchronousDelete())
 	if err != nil && !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "remove image %s", dgst)
+		return images.WrapDaemonError(err, "remove image %s", dgst)
 	}
 	return nil
 }
@@ -236,7 +235,7 @@ func (d *Driver) OpenBlob(ctx context.Context, dgst string) (runtime.Blob, error
 		return nil, fmt.Errorf("open %s: %w", dgst, runtime.ErrNoContent)
 	}
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "open %s", dgst)
+		return nil, images.WrapDaemonError(err, "open %s", dgst)
 	}
 	return blob{ra}, nil
 }

@@ -14,12 +14,11 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/state"
 )
 
@@ -44,7 +43,7 @@ func (d *Driver) Copies(ctx context.Context) ([]imageshare.LocalCopy, error) {
 	}
 	rows, err := s.ImageService().List(ctx)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list images")
+		return nil, images.WrapDaemonError(err, "list images")
 	}
 	slices.SortFunc(rows, func(a, b c8dimages.Image) int { return usedAt(b).Compare(usedAt(a)) })
 
@@ -54,8 +53,8 @@ func (d *Driver) Copies(ctx context.Context) ([]imageshare.LocalCopy, error) {
 			continue
 		}
 		c, err := d.describeCopy(ctx, s, row)
-		if err != nil && daemonerr.IsUnavailable(err) {
-			return nil, daemonerr.Wrap(err, "verify image %s", row.Target.Digest)
+		if err != nil && images.IsDaemonUnavailable(err) {
+			return nil, images.WrapDaemonError(err, "verify image %s", row.Target.Digest)
 		}
 		c.Partial, c.Layers = err != nil, sharedLayers(ctx, client.NewImage(s.Client, row))
 		out = append(out, c)
@@ -164,7 +163,7 @@ func (s *session) flagImage(ctx context.Context, name, label string, set bool) e
 	if errdefs.IsNotFound(err) {
 		return nil
 	}
-	return daemonerr.Wrap(err, "set the label %s of an image", label)
+	return images.WrapDaemonError(err, "set the label %s of an image", label)
 }
 
 // VerifyBlobs implements imageshare.Store.
@@ -189,5 +188,5 @@ func (d *Driver) OpenCopyBlob(ctx context.Context, dgst string) (imageshare.Blob
 		d.copiesChanged()
 		return nil, fmt.Errorf("open %s: %w", dgst, runtime.ErrNoContent)
 	}
-	return r, daemonerr.Wrap(err, "open %s", dgst)
+	return r, images.WrapDaemonError(err, "open %s", dgst)
 }

@@ -13,9 +13,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/runtime/diskspace"
 )
 
 // ImageGC configures the garbage collection of unused images. The zero value keeps all images.
@@ -85,7 +84,7 @@ func (d *Driver) TidyExcept(ctx context.Context, needed func() []string, short f
 func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) error {
 	ingests, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "list downloads")
+		return images.WrapDaemonError(err, "list downloads")
 	}
 	running := d.pulls.activeRefs()
 	var errs []error
@@ -94,7 +93,7 @@ func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) e
 			continue
 		}
 		if err := s.ContentStore().Abort(ctx, st.Ref); err != nil && !errdefs.IsNotFound(err) {
-			errs = append(errs, daemonerr.Wrap(err, "remove download %s", st.Ref))
+			errs = append(errs, images.WrapDaemonError(err, "remove download %s", st.Ref))
 			continue
 		}
 		d.log.Info("removed an abandoned download", "download", st.Ref, "bytes", st.Offset, "still_for",
@@ -102,7 +101,7 @@ func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) e
 	}
 	allLeases, err := s.LeasesService().List(ctx)
 	if err != nil {
-		return errors.Join(append(errs, daemonerr.Wrap(err, "list downloads"))...)
+		return errors.Join(append(errs, images.WrapDaemonError(err, "list downloads"))...)
 	}
 	for _, l := range allLeases { // leases retain the blobs that were completed
 		if !strings.HasPrefix(l.ID, d.pullLeasePrefix()) || running[l.ID] || now.Sub(l.CreatedAt) < images.StaleAfter {
@@ -112,7 +111,7 @@ func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) e
 			continue
 		}
 		if err := s.LeasesService().Delete(ctx, l); err != nil && !errdefs.IsNotFound(err) {
-			errs = append(errs, daemonerr.Wrap(err, "release download lease %s", l.ID))
+			errs = append(errs, images.WrapDaemonError(err, "release download lease %s", l.ID))
 		}
 	}
 	return errors.Join(errs...)
@@ -153,7 +152,7 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 		}
 		if err := s.ImageService().Delete(ctx, img.Name, c8dimages.SynchronousDelete()); err != nil &&
 			!errdefs.IsNotFound(err) {
-			errs = append(errs, daemonerr.Wrap(err, "remove image %s", img.Name))
+			errs = append(errs, images.WrapDaemonError(err, "remove image %s", img.Name))
 			continue
 		}
 		d.forgetGrants(img.Name)
@@ -173,11 +172,11 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
 func (d *Driver) idleImages(ctx context.Context, s *session) ([]c8dimages.Image, error) {
 	all, err := s.ImageService().List(ctx)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list images")
+		return nil, images.WrapDaemonError(err, "list images")
 	}
 	containers, err := s.ContainerService().List(ctx) // including those of other agents that share the daemon
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list containers")
+		return nil, images.WrapDaemonError(err, "list containers")
 	}
 	used := map[string]bool{}
 	for _, c := range containers {

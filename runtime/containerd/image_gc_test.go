@@ -15,8 +15,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/runtime/diskspace"
 )
 
 // TestTidy runs its cases sequentially, because each one inspects all images of the daemon.

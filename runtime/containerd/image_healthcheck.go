@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/oci"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 const (
@@ -114,11 +114,11 @@ func (d *Driver) annotation(ctx context.Context, id runtime.TaskID, key string) 
 	}
 	container, err := s.LoadContainer(ctx, containerID(id))
 	if err != nil {
-		return "", daemonerr.Wrap(err, "look up container %s", containerID(id))
+		return "", images.WrapDaemonError(err, "look up container %s", containerID(id))
 	}
 	spec, err := container.Spec(ctx)
 	if err != nil {
-		return "", daemonerr.Wrap(err, "look up container %s", containerID(id))
+		return "", images.WrapDaemonError(err, "look up container %s", containerID(id))
 	}
 	return spec.Annotations[key], nil
 }

@@ -17,9 +17,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
@@ -59,7 +58,7 @@ func (d *Driver) importImage(ctx context.Context, archive io.Reader, name string
 	id := s.importPrefix() + uuid.New().String()
 	ctx, release, err := s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "import image")
+		return nil, images.WrapDaemonError(err, "import image")
 	}
 	in := &images.ImportStore{Store: s.ContentStore(), Prefix: id + "-", Rules: rules}
 	in.Public = func(blob digest.Digest) bool { return d.imageWithBlob(blob) != "" }
@@ -110,7 +109,7 @@ func (d *Driver) importArchive(ctx context.Context, s *session, in *images.Impor
 func (d *Driver) storeNewImage(ctx context.Context, s *session, img state.Image, root ocispec.Descriptor) (isNew bool,
 	err error) {
 	if _, err = s.ImageService().Get(ctx, importedName(img.Digest)); err != nil && !errdefs.IsNotFound(err) {
-		return false, daemonerr.Wrap(err, "look up image %s", img.Digest)
+		return false, images.WrapDaemonError(err, "look up image %s", img.Digest)
 	}
 	return err != nil, d.storeImage(ctx, s, img, root)
 }
@@ -118,7 +117,7 @@ func (d *Driver) storeNewImage(ctx context.Context, s *session, img state.Image,
 // storeImage creates the image record for content that is complete, and unpacks the image if it can run on this node.
 func (d *Driver) storeImage(ctx context.Context, s *session, img state.Image, root ocispec.Descriptor) error {
 	if err := images.NewTree(s.ContentStore(), img.Missing).Label(ctx, root); err != nil {
-		return daemonerr.Wrap(err, "label blobs of image %s", img.Digest)
+		return images.WrapDaemonError(err, "label blobs of image %s", img.Digest)
 	}
 	labels, err := d.imageLabels(img)
 	if err != nil {
@@ -126,7 +125,7 @@ func (d *Driver) storeImage(ctx context.Context, s *session, img state.Image, ro
 	}
 	row := c8dimages.Image{Name: importedName(img.Digest), Target: root, Labels: labels}
 	if _, err := s.saveImage(ctx, row); err != nil {
-		return daemonerr.Wrap(err, "store image %s", img.Digest)
+		return images.WrapDaemonError(err, "store image %s", img.Digest)
 	}
 	return d.unpack(ctx, s, img)
 }
@@ -138,14 +137,14 @@ func (d *Driver) unpack(ctx context.Context, s *session, img state.Image) error 
 	}
 	local, err := s.GetImage(ctx, importedName(img.Digest))
 	if err != nil {
-		return daemonerr.Wrap(err, "look up image %s", img.Digest)
+		return images.WrapDaemonError(err, "look up image %s", img.Digest)
 	}
 	if err = checkPlatformImported(ctx, local); err == nil {
 		err = local.Unpack(ctx, s.snapshotter, s.durably())
 	}
 	if err != nil {
-		if daemonerr.IsUnavailable(err) {
-			return daemonerr.Wrap(err, "unpack image %s", img.Digest)
+		if images.IsDaemonUnavailable(err) {
+			return images.WrapDaemonError(err, "unpack image %s", img.Digest)
 		}
 		return fmt.Errorf("unpack image %s: %w: %w", img.Digest, runtime.ErrBadImage, err)
 	}
@@ -171,7 +170,7 @@ func checkPlatformImported(ctx context.Context, local client.Image) error {
 	if errdefs.IsNotFound(err) || errors.Is(err, runtime.ErrBadImage) { // it is damaged, and is fetched again
 		return nil
 	}
-	return daemonerr.Wrap(err, "verify image %s", img.Digest)
+	return images.WrapDaemonError(err, "verify image %s", img.Digest)
 }
 
 // supportsHostPlatform reports whether one of the platforms matches this node's.

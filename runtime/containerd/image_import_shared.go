@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )

@@ -10,7 +10,6 @@ import (
 	"github.com/containerd/platforms"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
@@ -39,7 +38,7 @@ func (d *Driver) verifyImport(ctx context.Context, s *session, img client.Image)
 		return errors.Join(fmt.Errorf("verify image %s: %w", id, err), s.flagImage(ctx, img.Name(), labelDamaged, true))
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "verify image %s", id)
+		return images.WrapDaemonError(err, "verify image %s", id)
 	}
 
 	d.markLayersVerified(ctx, s, img.Name())

@@ -15,9 +15,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
@@ -107,7 +106,7 @@ func (d *Driver) TaskVolumes(ctx context.Context, id runtime.TaskID) ([]string, 
 	}
 	c, err := s.ContainerService().Get(ctx, containerID(id))
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "look up container %s", containerID(id))
+		return nil, images.WrapDaemonError(err, "look up container %s", containerID(id))
 	}
 	return declaredVolumes(ctx, s, c.Image)
 }
@@ -115,7 +114,7 @@ func (d *Driver) TaskVolumes(ctx context.Context, id runtime.TaskID) ([]string, 
 func declaredVolumes(ctx context.Context, s *session, image string) ([]string, error) {
 	img, err := s.GetImage(ctx, image)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "look up image %s", image)
+		return nil, images.WrapDaemonError(err, "look up image %s", image)
 	}
 	config, err := imageConfig(ctx, img)
 	return slices.Sorted(maps.Keys(config.Volumes)), err

@@ -12,8 +12,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 func testBaseFromPeer(t *testing.T, h *host) {

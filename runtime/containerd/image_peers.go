@@ -18,9 +18,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
@@ -107,7 +106,7 @@ func (d *Driver) fetchFromPeers(ctx context.Context, img *runtime.ClusterImage, 
 		}
 		local, err := s.GetImage(ctx, importedName(img.Digest))
 		if err != nil {
-			return nil, daemonerr.Wrap(err, "look up image %s", img.Digest)
+			return nil, images.WrapDaemonError(err, "look up image %s", img.Digest)
 		}
 		d.imageSource().Stored(img.Digest)
 		if !runsImport(img.Image) {
@@ -132,7 +131,7 @@ func (d *Driver) fetchTree(ctx context.Context, s *session, img *runtime.Cluster
 	id := fetchRefPrefix + d.cfg.NodeID + "-" + strings.TrimPrefix(img.Digest, "sha256:")
 	if _, err := s.LeasesService().Create(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL)); err != nil &&
 		!errdefs.IsAlreadyExists(err) {
-		return daemonerr.Wrap(err, "fetch image %s", displayName(img))
+		return images.WrapDaemonError(err, "fetch image %s", displayName(img))
 	}
 	ctx = leases.WithLease(ctx, id)
 	t := &transfer{size: img.Size}
@@ -190,12 +189,12 @@ func (d *Driver) fetchBlob(ctx context.Context, s *session, f *runtime.ImageFetc
 		return nil
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "fetch %s", desc.Digest)
+		return images.WrapDaemonError(err, "fetch %s", desc.Digest)
 	}
 	defer w.close()
 	err = f.Blob(ctx, desc.Digest.String(), desc.Size, w)
-	if err != nil && daemonerr.IsUnavailable(err) && ctx.Err() == nil {
-		return daemonerr.Wrap(err, "fetch %s", desc.Digest)
+	if err != nil && images.IsDaemonUnavailable(err) && ctx.Err() == nil {
+		return images.WrapDaemonError(err, "fetch %s", desc.Digest)
 	}
 	return err
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/containerd/platforms"
 	"github.com/opencontainers/image-spec/identity"
 
-	"github.com/drover-io/drover/internal/platform"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -27,11 +27,11 @@ const binfmtDir = "/proc/sys/fs/binfmt_misc"
 func (d *Driver) checkPlatform(ctx context.Context, s *session, img client.Image, name string) error {
 	config, err := img.Spec(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "read the config of image %s", name)
+		return images.WrapDaemonError(err, "read the config of image %s", name)
 	}
 	built := platforms.Format(platforms.Normalize(config.Platform))
 	unknown := config.Architecture == "" || config.Architecture == "unknown"
-	if unknown || platform.Runs([]string{built}, goruntime.GOARCH, emulatedArchitectures(binfmtDir)) {
+	if unknown || taskconfig.RunsPlatform([]string{built}, goruntime.GOARCH, emulatedArchitectures(binfmtDir)) {
 		return nil
 	}
 
@@ -47,7 +47,7 @@ func (d *Driver) checkPlatform(ctx context.Context, s *session, img client.Image
 func (d *Driver) hasContainer(ctx context.Context, s *session, img client.Image) (bool, error) {
 	layers, err := img.RootFS(ctx)
 	if err != nil {
-		return false, daemonerr.Wrap(err, "read the layers of image %s", img.Name())
+		return false, images.WrapDaemonError(err, "read the layers of image %s", img.Name())
 	}
 
 	users, err := d.ownContainers(ctx, s, "image=="+quote(img.Name()))
@@ -63,7 +63,7 @@ func (d *Driver) hasContainer(ctx context.Context, s *session, img client.Image)
 // runsImport reports whether this node can run an imported image.
 func runsImport(img state.Image) bool {
 	return supportsHostPlatform(img.Platforms) || (!c8dimages.IsIndexType(img.MediaType) &&
-		platform.Runs(img.Platforms, goruntime.GOARCH, emulatedArchitectures(binfmtDir)))
+		taskconfig.RunsPlatform(img.Platforms, goruntime.GOARCH, emulatedArchitectures(binfmtDir)))
 }
 
 // partialImportError means that an import lacks this node's part of an index, which the image's registry may have.

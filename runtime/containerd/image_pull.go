@@ -23,12 +23,11 @@ import (
 	"github.com/distribution/reference"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/network/netguard"
+	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
@@ -121,7 +120,7 @@ func (d *Driver) withPullLease(ctx context.Context, s *session, p *pullState,
 	pull func(context.Context) (client.Image, error)) (client.Image, error) {
 	_, err := s.LeasesService().Create(ctx, leases.WithID(p.lease), leases.WithExpiration(leaseTTL))
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return nil, daemonerr.Wrap(err, "pull image %s", p.ref)
+		return nil, images.WrapDaemonError(err, "pull image %s", p.ref)
 	}
 	img, err := pull(leases.WithLease(ctx, p.lease))
 	if err == nil || errors.Is(err, runtime.ErrNotRetryable) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 // refreshTimeout is how long a task with a usable local image waits for the registry to resolve its tag.

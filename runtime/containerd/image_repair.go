@@ -23,7 +23,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/keylock"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
@@ -129,7 +128,7 @@ func (d *Driver) recheckImage(ctx context.Context, name string) error {
 		return nil
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "look up an image")
+		return images.WrapDaemonError(err, "look up an image")
 	}
 
 	d.checks.invalidate(img)
@@ -328,7 +327,7 @@ func (d *Driver) verifyDownload(ctx context.Context, s *session, t *transfer) {
 // verifyBlobs removes the damaged blobs of an image that is about to be fetched again.
 func (s *session) verifyBlobs(ctx context.Context, img client.Image) error {
 	blobs, _, _ := images.PlatformBlobs(ctx, s.ContentStore(), img.Target()) // it is expected to be incomplete
-	return daemonerr.Wrap(s.removeDamagedBlobs(ctx, blobs), "check image %s", img.Target().Digest)
+	return images.WrapDaemonError(s.removeDamagedBlobs(ctx, blobs), "check image %s", img.Target().Digest)
 }
 
 // removeDamagedBlobs deletes the blobs that do not match their digests.

@@ -17,9 +17,9 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -13,10 +13,9 @@ import (
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
@@ -55,7 +54,7 @@ func (d *Driver) VerifyImage(ctx context.Context, image string) (pull string, er
 	}
 	img, err := s.GetImage(ctx, image)
 	if err != nil {
-		return "", daemonerr.Wrap(err, "look up the image")
+		return "", images.WrapDaemonError(err, "look up the image")
 	}
 	users, err := d.ownContainers(ctx, s, uncheckedFilter, "image=="+quote(image))
 	if err != nil {
@@ -64,7 +63,7 @@ func (d *Driver) VerifyImage(ctx context.Context, image string) (pull string, er
 
 	invalid, err := s.hasForeignLayers(ctx, img)
 	if err != nil {
-		return "", daemonerr.Wrap(err, "verify image %s", img.Target().Digest)
+		return "", images.WrapDaemonError(err, "verify image %s", img.Target().Digest)
 	}
 	result := imageValid
 	if invalid {
@@ -75,7 +74,7 @@ func (d *Driver) VerifyImage(ctx context.Context, image string) (pull string, er
 
 	diffIDs, err := img.RootFS(ctx)
 	if err != nil {
-		return "", daemonerr.Wrap(err, "read image %s", img.Target().Digest)
+		return "", images.WrapDaemonError(err, "read image %s", img.Target().Digest)
 	}
 
 	var errs []error
@@ -91,11 +90,11 @@ func (d *Driver) VerifyImage(ctx context.Context, image string) (pull string, er
 func (d *Driver) verifyWithRegistry(ctx context.Context, s *session, id string, o taskconfig.Options) error {
 	c, err := s.ContainerService().Get(ctx, id)
 	if err != nil {
-		return daemonerr.Wrap(err, "look up container %s", id)
+		return images.WrapDaemonError(err, "look up container %s", id)
 	}
 	img, err := s.GetImage(ctx, c.Image)
 	if err != nil {
-		return daemonerr.Wrap(err, "look up the image")
+		return images.WrapDaemonError(err, "look up the image")
 	}
 	if pinnedName(img.Metadata()) != o.Image {
 		return imageshare.ErrReplaced
@@ -104,7 +103,7 @@ func (d *Driver) verifyWithRegistry(ctx context.Context, s *session, id string, 
 	// If the name moves during the pull, the image's config may be garbage-collected by the time the pull has failed.
 	diffIDs, err := img.RootFS(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "read image %s", img.Target().Digest)
+		return images.WrapDaemonError(err, "read image %s", img.Target().Digest)
 	}
 
 	if d.lacksVerifiedGrant(img, o.ImageUser.Tenant) {
@@ -131,7 +130,7 @@ func (s *session) rejectCached(ctx context.Context, img client.Image) error {
 func (s *session) nameHasMoved(ctx context.Context, img client.Image) (bool, error) {
 	current, err := s.GetImage(ctx, img.Name())
 	if err != nil {
-		return false, daemonerr.Wrap(err, "look up the image")
+		return false, images.WrapDaemonError(err, "look up the image")
 	}
 	return current.Target().Digest != img.Target().Digest, nil
 }
@@ -167,7 +166,7 @@ func (s *session) recordImageCheck(ctx context.Context, c containers.Container, 
 	result string) error {
 	snapshot, err := s.SnapshotService(c.Snapshotter).Stat(ctx, c.SnapshotKey)
 	if err != nil {
-		return daemonerr.Wrap(err, "look up the files of container %s", c.ID)
+		return images.WrapDaemonError(err, "look up the files of container %s", c.ID)
 	}
 	if snapshot.Parent != identity.ChainID(diffIDs).String() {
 		return imageshare.ErrReplaced
@@ -175,7 +174,7 @@ func (s *session) recordImageCheck(ctx context.Context, c containers.Container, 
 
 	c.Labels[labelImageCheck] = result
 	_, err = s.ContainerService().Update(ctx, c, "labels."+labelImageCheck)
-	return daemonerr.Wrap(err, "label container %s", c.ID)
+	return images.WrapDaemonError(err, "label container %s", c.ID)
 }
 
 // hasForeignLayers reports whether the node can tell that an image has layers that its archive or registry lacked.

@@ -17,10 +17,10 @@ import (
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 
-	"github.com/drover-io/drover/internal/imageshare"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/api/imageshare"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -13,10 +13,10 @@ import (
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 
-	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/api/imageshare"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/taskconfig"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // labelSubstitute marks a tag whose digest came from the leader instead of the registry. It holds for one tenant only.
@@ -133,14 +133,14 @@ func (d *Driver) pullOrUseSpare(ctx context.Context, s *session, named reference
 	defer d.copiesChanged()
 	labels := map[string]string{labelSubstitute: "true"}
 	_, err = s.saveImage(ctx, c8dimages.Image{Name: tag.Name, Target: spare.Target(), Labels: labels})
-	return spare, daemonerr.Wrap(err, "tag image %s", pinned)
+	return spare, images.WrapDaemonError(err, "tag image %s", pinned)
 }
 
 // adoptTagged returns a pinned image that this node has pulled by a tag, or nil.
 func (d *Driver) adoptTagged(ctx context.Context, s *session, pinned, tenant string) (client.Image, error) {
 	rows, err := s.ImageService().List(ctx)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list images")
+		return nil, images.WrapDaemonError(err, "list images")
 	}
 
 	for _, row := range rows {

@@ -18,7 +18,6 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
@@ -133,7 +132,7 @@ func (v *pullVerifier) findUsable(ctx context.Context) error {
 	}
 	all, err := v.s.ListImages(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "list images")
+		return images.WrapDaemonError(err, "list images")
 	}
 	v.layers = map[digest.Digest]bool{}
 	for _, img := range all {
@@ -263,7 +262,7 @@ func (s *session) verifyCached(ctx context.Context, img client.Image) error {
 	if errors.Is(err, errChainID) {
 		err = errors.Join(err, s.flagImage(ctx, img.Name(), labelDamaged, true))
 	}
-	return daemonerr.Wrap(err, "verify image %s", img.Target().Digest)
+	return images.WrapDaemonError(err, "verify image %s", img.Target().Digest)
 }
 
 // verifyLayer checks that the registry has a layer with the uncompressed digest want, by which snapshots are looked up.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // runcRoot is where shims keep runc's state, in one directory per namespace.
@@ -128,7 +128,7 @@ func (inv *Inventory) inspectHost(ctx context.Context, cfg Config, address strin
 	}
 	all, err := s.NamespaceService().List(ctx)
 	if err != nil || !slices.Contains(all, cfg.Namespace) {
-		return daemonerr.Wrap(err, "list namespaces")
+		return images.WrapDaemonError(err, "list namespaces")
 	}
 	containers, err := containerIDs(ctx, s)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/runtime/diskspace"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 )
 
@@ -32,7 +32,7 @@ func (d *Driver) LayerBytes(ctx context.Context, id runtime.TaskID) (int64, erro
 	if errdefs.IsNotFound(err) {
 		return 0, nil
 	}
-	return size, daemonerr.Wrap(err, "measure the writable layer of container %s", containerID(id))
+	return size, images.WrapDaemonError(err, "measure the writable layer of container %s", containerID(id))
 }
 
 func layerBytes(ctx context.Context, s *session, id string) (int64, error) {

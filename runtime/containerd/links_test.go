@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/host/thread"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/internal/testing/linkswap"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -45,7 +45,7 @@ func TestStagingFollowsNoLinks(t *testing.T) {
 		nil:        func(source, target string) error { return stageBeneath(source, "logs", target+"/logs", true) },
 	} {
 		linkswap.Run(t, "alloc", "logs/file", func(dir string) (err error) {
-			thread.RunLocked(func() { // the mounts end with the thread
+			proc.RunLocked(func() { // the mounts end with the thread
 				if err = unix.Unshare(unix.CLONE_NEWNS); err == nil {
 					err = unix.Mount("", "/", "", unix.MS_PRIVATE|unix.MS_REC, "")
 				}

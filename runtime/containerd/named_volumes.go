@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/drover-io/drover/internal/host/netshare"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/netshare"
 )
 
 // scopedVolumes is the subdirectory for volumes whose key has a namespace. No volume name begins with a dot.

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/thread"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/proc"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -184,7 +184,7 @@ func inMountNS(pid int, fn func() error) error {
 	if current == target {
 		return fn()
 	}
-	thread.RunLocked(func() { err = enterMountNS(path, fn) })
+	proc.RunLocked(func() { err = enterMountNS(path, fn) })
 	return err
 }
 

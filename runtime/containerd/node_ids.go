@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // NodeIDs returns the node IDs in the labels of the containers that were created for cfg.DataDir, for an agent that has
@@ -39,7 +39,7 @@ func nodeIDsAt(ctx context.Context, cfg Config, address string) ([]string, error
 	ctx = namespaces.WithNamespace(ctx, cfg.Namespace)
 	list, err := c.ContainerService().List(ctx)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list containers")
+		return nil, images.WrapDaemonError(err, "list containers")
 	}
 	var ids []string
 	for _, x := range list {

@@ -19,9 +19,9 @@ import (
 	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
-	"github.com/drover-io/drover/internal/logs/lossy"
+	"github.com/drover-io/drover/internal/lossy"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // closedLogInterval is how often the shims' log descriptors are checked.
@@ -63,7 +63,7 @@ func (r *outputResumer) forgetClosedLogs() (found bool) {
 // check resumes what has stopped, and leaves the result for Tidy to report.
 func (r *outputResumer) check(ctx context.Context, s *session) {
 	err := r.resumeAll(ctx, s)
-	if ctx.Err() != nil || err != nil && daemonerr.IsUnavailable(err) { // the fingerprint reports such a daemon
+	if ctx.Err() != nil || err != nil && images.IsDaemonUnavailable(err) { // the fingerprint reports such a daemon
 		return
 	}
 	if err != nil {
@@ -84,7 +84,7 @@ func (r *outputResumer) resumeAll(ctx context.Context, s *session) error {
 	defer cancel()
 	list, err := s.TaskService().List(listCtx, &tasks.ListTasksRequest{})
 	if err != nil {
-		return daemonerr.Wrap(err, "list tasks")
+		return images.WrapDaemonError(err, "list tasks")
 	}
 	return r.resumeTasks(s, list.Tasks...)
 }

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 // Policy lists the privileged features that a node allows its containers to use.

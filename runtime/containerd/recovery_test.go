@@ -14,7 +14,7 @@ import (
 
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/exitnote"
+	"github.com/drover-io/drover/runtime/containerd/internal/shim"
 )
 
 // TestRecovery kills daemons and shims, so its cases run sequentially.
@@ -185,7 +185,7 @@ func testRebooted(t *testing.T, h *host) {
 	}
 	if h.builtIn { // the note is written after Wait returns, and deleting the task stops the shim
 		waitfor.Until(t, "the shim has recorded the exit", func() bool {
-			_, ok, err := exitnote.Read(exitsDir(s.address), containerID(spec.ID))
+			_, ok, err := shim.ReadExitNote(exitsDir(s.address), containerID(spec.ID))
 			return ok && err == nil
 		})
 	}

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/subprocess"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/internal/textfile"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

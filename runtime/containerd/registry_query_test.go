@@ -6,7 +6,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 func TestQueriesWithoutDaemon(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 // refuse answers with an error body, and with a header if its name and value are given.

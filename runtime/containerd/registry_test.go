@@ -21,9 +21,9 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/network/netguard"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 )
 
@@ -48,7 +48,7 @@ func (d *Driver) Resize(ctx context.Context, spec runtime.TaskSpec) error {
 		return fmt.Errorf("resize container %s: %w", id, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "resize container %s", id)
+		return images.WrapDaemonError(err, "resize container %s", id)
 	}
 	return nil
 }

@@ -22,9 +22,9 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 const (
@@ -340,11 +340,11 @@ func securityOpts(o taskconfig.Options, env nodeEnv) []oci.SpecOpts {
 func imageConfig(ctx context.Context, img client.Image) (ocispec.ImageConfig, error) {
 	desc, err := img.Config(ctx)
 	if err != nil {
-		return ocispec.ImageConfig{}, daemonerr.Wrap(err, "read configuration of image %s", img.Name())
+		return ocispec.ImageConfig{}, images.WrapDaemonError(err, "read configuration of image %s", img.Name())
 	}
 	b, err := content.ReadBlob(ctx, img.ContentStore(), desc)
 	if err != nil {
-		return ocispec.ImageConfig{}, daemonerr.Wrap(err, "read configuration of image %s", img.Name())
+		return ocispec.ImageConfig{}, images.WrapDaemonError(err, "read configuration of image %s", img.Name())
 	}
 	var parsed ocispec.Image
 	if err := json.Unmarshal(b, &parsed); err != nil {

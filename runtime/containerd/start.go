@@ -21,11 +21,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/companion"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/runtime/containerd/internal/hostcdi"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 const (
@@ -148,7 +148,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 		client.WithRuntime(runtimeName, runcOptions), client.WithContainerLabels(labels),
 		client.WithNewSpec(so...))
 	if err != nil {
-		return runtime.Started{}, daemonerr.Wrap(err, "create container %s", id)
+		return runtime.Started{}, images.WrapDaemonError(err, "create container %s", id)
 	}
 	defer d.creating.begin(id, spec.Cgroup)()
 	streams, err := d.taskIO(id, spec, o)
@@ -157,13 +157,13 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	}
 	task, err := newTask(ctx, cc, streams)
 	if err != nil {
-		return runtime.Started{}, daemonerr.Wrap(err, "create task of container %s", id)
+		return runtime.Started{}, images.WrapDaemonError(err, "create task of container %s", id)
 	}
 	if err := d.unstage(s, id); err != nil { // the container now has its own mounts
 		return runtime.Started{}, err
 	}
 	if err := d.startTask(ctx, spec.ID, cc, task); err != nil {
-		return runtime.Started{}, daemonerr.Wrap(err, "start container %s", id)
+		return runtime.Started{}, images.WrapDaemonError(err, "start container %s", id)
 	}
 	d.hold(s, id)
 	return runtime.Started{PID: int(task.Pid()), StartedAt: time.Now(), Warning: strings.Join(warnings, "; "),
@@ -181,7 +181,7 @@ func (d *Driver) startTask(ctx context.Context, id runtime.TaskID, cc client.Con
 	}
 
 	err := task.Start(request)
-	if err != nil && daemonerr.IsUnavailable(err) {
+	if err != nil && images.IsDaemonUnavailable(err) {
 		return d.startResult(ctx, id, err)
 	}
 	return err

@@ -13,7 +13,7 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // labelUnstarted is set from a container's creation until just before the request to start it. Without it, a container
@@ -43,7 +43,7 @@ func (d *Driver) state(ctx context.Context, s *session, id string) (run runtime.
 	case errdefs.IsNotFound(err):
 		return runtime.RunAbsent, 0, nil
 	case err != nil:
-		return runtime.RunAbsent, 0, daemonerr.Wrap(err, "look up container %s", id)
+		return runtime.RunAbsent, 0, images.WrapDaemonError(err, "look up container %s", id)
 	case c.Labels[labelUnstarted] != "":
 		return runtime.RunCreated, 0, nil
 	}
@@ -60,7 +60,7 @@ func (d *Driver) state(ctx context.Context, s *session, id string) (run runtime.
 		run, err = runStateOf(status.Status, runcHasStarted(d.runcStateDir(id)))
 	}
 	if err != nil {
-		return runtime.RunAbsent, 0, daemonerr.Wrap(err, "read status of container %s", id)
+		return runtime.RunAbsent, 0, images.WrapDaemonError(err, "read status of container %s", id)
 	}
 	return run, int(task.Pid()), nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/typeurl/v2"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 var _ runtime.StatsReader = (*Driver)(nil)
@@ -34,7 +34,7 @@ func (d *Driver) Stats(ctx context.Context, id runtime.TaskID) (runtime.Usage, e
 	name := containerID(id)
 	task, err := d.task(ctx, s, name)
 	if err != nil && !errdefs.IsNotFound(err) {
-		return runtime.Usage{}, daemonerr.Wrap(err, "look up container %s", name)
+		return runtime.Usage{}, images.WrapDaemonError(err, "look up container %s", name)
 	}
 	var metric *types.Metric
 	if err == nil {
@@ -44,7 +44,7 @@ func (d *Driver) Stats(ctx context.Context, id runtime.TaskID) (runtime.Usage, e
 		return runtime.Usage{}, fmt.Errorf("read stats of container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return runtime.Usage{}, daemonerr.Wrap(err, "read stats of container %s", name)
+		return runtime.Usage{}, images.WrapDaemonError(err, "read stats of container %s", name)
 	}
 	v, err := typeurl.UnmarshalAny(metric.Data)
 	if err != nil {
@@ -68,7 +68,7 @@ func (d *Driver) Processes(ctx context.Context, id runtime.TaskID) ([]int, error
 	name := containerID(id)
 	task, err := d.task(ctx, s, name)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "look up container %s", name)
+		return nil, images.WrapDaemonError(err, "look up container %s", name)
 	}
 
 	// If the daemon has another PID namespace, its PIDs are those of unrelated processes here.
@@ -79,7 +79,7 @@ func (d *Driver) Processes(ctx context.Context, id runtime.TaskID) ([]int, error
 
 	processes, err := task.Pids(ctx)
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "list processes of container %s", name)
+		return nil, images.WrapDaemonError(err, "list processes of container %s", name)
 	}
 	var pids []int
 	for _, p := range processes {

@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/log"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 const (
@@ -69,7 +69,7 @@ func (d *Driver) sweepLoop(ctx context.Context) {
 		}
 		last = time.Now()
 		// The fingerprint reports a daemon that is unavailable.
-		if err := d.sweep(ctx, s, last); err != nil && ctx.Err() == nil && !daemonerr.IsUnavailable(err) {
+		if err := d.sweep(ctx, s, last); err != nil && ctx.Err() == nil && !images.IsDaemonUnavailable(err) {
 			// No condition: leftovers only take disk space, and a disk that fills up is reported.
 			d.log.Warn("cannot clean up after removed containers; retrying later", "error", err)
 		}
@@ -115,10 +115,10 @@ func (d *Driver) sweepSnapshots(ctx context.Context, s *session) error {
 
 	snapshots := s.SnapshotService(s.snapshotter)
 	if _, err := snapshots.View(ctx, sweepSnapshotKey, ""); err != nil && !errdefs.IsAlreadyExists(err) {
-		return daemonerr.Wrap(err, "create snapshot %s", sweepSnapshotKey)
+		return images.WrapDaemonError(err, "create snapshot %s", sweepSnapshotKey)
 	}
 	if err := snapshots.Remove(ctx, sweepSnapshotKey); err != nil && !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "delete snapshot %s", sweepSnapshotKey)
+		return images.WrapDaemonError(err, "delete snapshot %s", sweepSnapshotKey)
 	}
 	d.sweptDaemon.Store(int64(pid))
 	return nil
@@ -130,7 +130,7 @@ func containerIDs(ctx context.Context, s *session) ([]string, error) {
 	for i, c := range list {
 		ids[i] = c.ID
 	}
-	return ids, daemonerr.Wrap(err, "list containers")
+	return ids, images.WrapDaemonError(err, "list containers")
 }
 
 // killOrphans kills shims. If the daemon is still connected to one, it then removes the bundle.
@@ -241,7 +241,7 @@ func (d *Driver) sweepFiles(ctx context.Context, s *session, id string) error {
 	}
 	defer unlock()
 	if _, err := s.ContainerService().Get(ctx, id); !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "look up container %s", id)
+		return images.WrapDaemonError(err, "look up container %s", id)
 	}
 	if s.embedded {
 		err := errors.Join(removeBundle(d.bundleDir(s, id)), removeBundle(d.bundleDir(s, "."+id)),

@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/containerd/v2/pkg/cio"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/companion"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // Look opens the driver for uninstalling Drover. It can list containers while an agent is running, and remove them when
@@ -58,7 +58,7 @@ func (d *Driver) Withdraw(ctx context.Context) error {
 	}
 	remaining, err := s.ContainerService().List(ctx)
 	if err != nil || len(remaining) > 0 {
-		return daemonerr.Wrap(err, "list containers")
+		return images.WrapDaemonError(err, "list containers")
 	}
 	return d.removeNamespace(ctx, s)
 }
@@ -68,21 +68,21 @@ func (d *Driver) Withdraw(ctx context.Context) error {
 func (d *Driver) removeNamespace(ctx context.Context, s *session) error {
 	all, err := s.ImageService().List(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "list images")
+		return images.WrapDaemonError(err, "list images")
 	}
 	for _, i := range all {
 		if err := s.ImageService().Delete(ctx, i.Name); err != nil && !errdefs.IsNotFound(err) {
-			return daemonerr.Wrap(err, "remove image %s", i.Name)
+			return images.WrapDaemonError(err, "remove image %s", i.Name)
 		}
 	}
 	if err := removeWritableSnapshots(ctx, s); err != nil {
-		return daemonerr.Wrap(err, "remove snapshots")
+		return images.WrapDaemonError(err, "remove snapshots")
 	}
 	if err := collectGarbage(ctx, s); err != nil {
 		return err
 	}
 	if err := s.NamespaceService().Delete(ctx, d.cfg.Namespace); err != nil && !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "delete the namespace")
+		return images.WrapDaemonError(err, "delete the namespace")
 	}
 	// The daemon removes these empty directories only when it starts.
 	for _, dir := range []string{filepath.Dir(s.address), filepath.Dir(s.root)} {
@@ -106,24 +106,24 @@ func removeWritableSnapshots(ctx context.Context, s *session) error {
 func collectGarbage(ctx context.Context, s *session) error {
 	downloads, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "list downloads")
+		return images.WrapDaemonError(err, "list downloads")
 	}
 	for _, download := range downloads {
 		if err := s.ContentStore().Abort(ctx, download.Ref); err != nil && !errdefs.IsNotFound(err) {
-			return daemonerr.Wrap(err, "abort download %s", download.Ref)
+			return images.WrapDaemonError(err, "abort download %s", download.Ref)
 		}
 	}
 	// Deleting a lease is the only way to request a collection, so there must be one.
 	if _, err := s.LeasesService().Create(ctx, leases.WithRandomID()); err != nil {
-		return daemonerr.Wrap(err, "create a lease")
+		return images.WrapDaemonError(err, "create a lease")
 	}
 	allLeases, err := s.LeasesService().List(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "list leases")
+		return images.WrapDaemonError(err, "list leases")
 	}
 	for _, l := range allLeases {
 		if err := s.LeasesService().Delete(ctx, l, leases.SynchronousDelete); err != nil && !errdefs.IsNotFound(err) {
-			return daemonerr.Wrap(err, "delete lease %s", l.ID)
+			return images.WrapDaemonError(err, "delete lease %s", l.ID)
 		}
 	}
 	return nil

@@ -16,9 +16,9 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/runtime/internal/seed"
 )
 
@@ -45,19 +45,19 @@ func (d *Driver) ReadImage(ctx context.Context, spec runtime.TaskSpec, read func
 	}
 	layers, err := img.RootFS(ctx)
 	if err != nil {
-		return daemonerr.Wrap(err, "read the layers of image %s", o.Image)
+		return images.WrapDaemonError(err, "read the layers of image %s", o.Image)
 	}
 
 	_, err = s.LeasesService().Create(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return daemonerr.Wrap(err, "create lease of container %s", id)
+		return images.WrapDaemonError(err, "create lease of container %s", id)
 	}
 	defer func() { _ = s.LeasesService().Delete(ctx, leases.Lease{ID: id}) }()
 
 	snapshots, key := s.SnapshotService(s.snapshotter), id+"-"+rand.Text()
 	mounts, err := snapshots.View(leases.WithLease(ctx, id), key, identity.ChainID(layers).String())
 	if err != nil {
-		return daemonerr.Wrap(err, "mount image %s", o.Image)
+		return images.WrapDaemonError(err, "mount image %s", o.Image)
 	}
 	defer func() { _ = snapshots.Remove(ctx, key) }() // otherwise the daemon collects it with the lease
 	return d.withRootFS(id, mounts, false, read)

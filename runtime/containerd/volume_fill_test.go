@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
 	"github.com/drover-io/drover/internal/testing/memdir"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime/internal/seed"
 )
 

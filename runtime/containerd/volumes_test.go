@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/drover-io/drover/internal/task/taskconfig"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 
 // TestBindExistingVolumes checks that a name in volumes means a bind mount only if the task directory has such a path.

@@ -14,8 +14,7 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/exitnote"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/runtime/containerd/internal/shim"
 )
 
@@ -66,18 +65,18 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 		return runtime.Exit{}, fmt.Errorf("wait for container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return runtime.Exit{}, daemonerr.Wrap(err, "look up container %s", name)
+		return runtime.Exit{}, images.WrapDaemonError(err, "look up container %s", name)
 	}
 	task, err := d.taskOf(ctx, s, cc)
 	if errdefs.IsNotFound(err) {
 		return d.exitWithoutTask(ctx, s, cc)
 	}
 	if err != nil {
-		return runtime.Exit{}, daemonerr.Wrap(err, "look up task of container %s", name)
+		return runtime.Exit{}, images.WrapDaemonError(err, "look up task of container %s", name)
 	}
 	ch, err := task.Wait(ctx)
 	if err != nil {
-		return runtime.Exit{}, daemonerr.Wrap(err, "wait for container %s", name)
+		return runtime.Exit{}, images.WrapDaemonError(err, "wait for container %s", name)
 	}
 
 	d.hold(s, name)
@@ -88,7 +87,7 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 	case st := <-ch:
 		code, at, err := st.Result()
 		if err != nil { // the daemon became unavailable, and the client made up the code 255
-			return runtime.Exit{}, daemonerr.Wrap(err, "wait for container %s", name)
+			return runtime.Exit{}, images.WrapDaemonError(err, "wait for container %s", name)
 		}
 		exit := exitOf(code, at)
 		exit.OOM = s.notedOOM(name) || d.wasOOMKilled(ctx, task)
@@ -102,7 +101,7 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 func (d *Driver) exitWithoutTask(ctx context.Context, s *session, cc client.Container) (runtime.Exit, error) {
 	labels, err := cc.Labels(ctx)
 	if err != nil {
-		return runtime.Exit{}, daemonerr.Wrap(err, "read labels of container %s", cc.ID())
+		return runtime.Exit{}, images.WrapDaemonError(err, "read labels of container %s", cc.ID())
 	}
 	if labels[labelBoot] != d.bootID {
 		return runtime.Exit{}, fmt.Errorf("wait for container %s, which ran before the node was rebooted: %w", cc.ID(),
@@ -112,7 +111,7 @@ func (d *Driver) exitWithoutTask(ctx context.Context, s *session, cc client.Cont
 		return runtime.Exit{Unknown: true, At: time.Now()}, nil
 	}
 	for range exitNoteAttempts {
-		note, ok, err := exitnote.Read(exitsDir(s.address), cc.ID())
+		note, ok, err := shim.ReadExitNote(exitsDir(s.address), cc.ID())
 		if err != nil {
 			d.log.Warn("cannot read the exit note of a container", "error", err)
 		}
@@ -147,7 +146,7 @@ func exitOf(code uint32, at time.Time) runtime.Exit {
 // notedOOM reports whether the built-in shim has recorded an OOM kill, which it does before it reports the exit. Unlike
 // wasOOMKilled, it needs no response from a daemon that has just run short of memory.
 func (s *session) notedOOM(container string) bool {
-	note, _, _ := exitnote.Read(exitsDir(s.address), container) // without a note, the caller asks the daemon
+	note, _, _ := shim.ReadExitNote(exitsDir(s.address), container) // without a note, the caller asks the daemon
 	return s.embedded && note.OOM
 }
 
@@ -190,7 +189,7 @@ func (d *Driver) StopSignal(ctx context.Context, id runtime.TaskID) (syscall.Sig
 		return 0, fmt.Errorf("look up container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return 0, daemonerr.Wrap(err, "look up container %s", name)
+		return 0, images.WrapDaemonError(err, "look up container %s", name)
 	}
 	text := c.Labels[client.StopSignalLabel]
 	if text == "" {
@@ -221,5 +220,5 @@ func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Sign
 	if errdefs.IsNotFound(err) {
 		return fmt.Errorf("send %s to container %s: %w", sig, name, runtime.ErrNotFound)
 	}
-	return daemonerr.Wrap(err, "send %s to container %s", sig, name)
+	return images.WrapDaemonError(err, "send %s to container %s", sig, name)
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/host/procstate"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/internal/proc"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // The watchdog counts ticks instead of reading a clock, so that time during which the agent itself did not run is not
@@ -116,12 +116,12 @@ func probeDatabase(ctx context.Context, address string) bool {
 	}
 	defer cl.Close()
 	_, err = cl.ContainerService().Get(ctx, "drover-probe")
-	return err == nil || errdefs.IsNotFound(err) || ctx.Err() == nil && !daemonerr.IsUnavailable(err)
+	return err == nil || errdefs.IsNotFound(err) || ctx.Err() == nil && !images.IsDaemonUnavailable(err)
 }
 
 // isBusy reports whether a daemon is running, is waiting for a CPU or a disk, or has not finished starting. A restart
 // would not help such a daemon.
 func isBusy(pid int, address string) bool {
-	now := procstate.Read(pid)
+	now := proc.ReadSample(pid)
 	return now.Runnable || !now.Stopped && !isListening(address) // it listens once it has reconnected to all shims
 }

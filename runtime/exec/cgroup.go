@@ -17,9 +17,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/host/proctree"
-	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 const (
@@ -407,7 +407,7 @@ func (g cgroups) halt(path string) {
 func killGroup(dir string) []int {
 	_ = execinit.WriteKernelFile(filepath.Join(dir, "cgroup.kill"), "1") // v2, Linux 5.14
 	data, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-	pids := proctree.ParsePIDs(strings.Fields(string(data)))
+	pids := proc.ParsePIDs(strings.Fields(string(data)))
 	for _, pid := range pids {
 		if pid > 0 { // 0 is a process in another PID namespace
 			_ = syscall.Kill(pid, syscall.SIGKILL)

@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
@@ -233,7 +233,7 @@ func (fx *fixture) load(id runtime.TaskID) *task {
 // markedWith returns the processes with an environment entry that starts with mark.
 func markedWith(mark string) []int {
 	var pids []int
-	for _, pid := range proctree.All() {
+	for _, pid := range proc.All() {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 		if err == nil && strings.Contains("\x00"+string(data), "\x00"+mark) {
 			pids = append(pids, pid)

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 // controlFile is the socket in a task's directory on which its init accepts exec requests. Init starts each command, so

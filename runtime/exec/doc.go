@@ -1,6 +1,6 @@
 // Package exec is the task driver that runs native processes. It needs no image, daemon or other software.
 //
-// The driver re-executes its own binary as `drover exec-init` (internal/task/execinit). This small init is the first
+// The driver re-executes its own binary as `drover exec-init` (runtime/exec/execinit). This small init is the first
 // process in the task's namespaces or, if the kernel allows none, a session leader and subreaper. It waits for one byte
 // on a pipe before it starts anything, so a task never runs if the agent died before recording it. It then starts the
 // command, reaps children, and writes the command's exit status to a file. It also copies the command's output to

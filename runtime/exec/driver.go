@@ -15,10 +15,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/internal/keylock"
-	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 	"github.com/drover-io/drover/state"
 )
 
@@ -227,7 +227,7 @@ func (d *Driver) State(ctx context.Context, id runtime.TaskID) (runtime.RunState
 // hasCommand reports whether the task's init process has a child.
 func (d *Driver) hasCommand(name string) bool {
 	t, err := d.load(name)
-	return err == nil && len(proctree.Children(t.rec.PID)) > 0
+	return err == nil && len(proc.Children(t.rec.PID)) > 0
 }
 
 // Signal sends sig to the task's main process.

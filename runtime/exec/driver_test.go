@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/task/execconfig"
-	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 func TestRunToCompletion(t *testing.T) {
@@ -66,7 +66,7 @@ func TestWorkDir(t *testing.T) {
 		if x := fx.wait(spec.ID); !x.Success() || fx.read("out") != spec.Dirs.Local+"\n" {
 			fx.Errorf("got exit %+v and output %q", x, fx.read("out"))
 		}
-		if warnings := execconfig.Warnings(spec.Config); len(warnings) != 1 || warnings[0].Key != "cap_drop" {
+		if warnings := taskconfig.ExecWarnings(spec.Config); len(warnings) != 1 || warnings[0].Key != "cap_drop" {
 			fx.Errorf("got warnings %v, want one for cap_drop", warnings)
 		}
 	})

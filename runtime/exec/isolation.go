@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 // isolation selects the namespaces in which a task's init process starts.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 // initProcess is the agent's handle on an init process that it started.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/host/proctree"
-	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 // helperEnv makes the test binary run as a helper program.
@@ -187,7 +187,7 @@ func (fx *fixture) waitForOutput(text string) {
 }
 
 func alive(pid int) bool {
-	st, err := proctree.ReadStat(pid)
+	st, err := proc.ReadStat(pid)
 	if err != nil {
 		return false
 	}

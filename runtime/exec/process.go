@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/proc"
 )
 
 // process is a handle on a process that remains valid if the PID is reused.
@@ -32,7 +32,7 @@ func openProcess(pid int, start uint64) *process {
 	}
 	p := newProcess(pid, fd)
 	// The pidfd is opened before this check, so a reused PID shows as a different start time.
-	if st, err := proctree.ReadStat(pid); err != nil || st.Start != start || p.exited() {
+	if st, err := proc.ReadStat(pid); err != nil || st.Start != start || p.exited() {
 		p.reap()
 		p.close()
 		return nil
@@ -107,7 +107,7 @@ func innerPID(pid int) int {
 	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	for line := range strings.Lines(string(data)) {
 		if rest, ok := strings.CutPrefix(line, "NSpid:"); ok {
-			f := proctree.ParsePIDs(strings.Fields(rest))
+			f := proc.ParsePIDs(strings.Fields(rest))
 			if len(f) > 0 {
 				return f[len(f)-1]
 			}
@@ -119,7 +119,7 @@ func innerPID(pid int) int {
 // processesWithEnv returns the processes whose environment contains entry.
 func processesWithEnv(entry string) []int {
 	var pids []int
-	for _, pid := range proctree.All() {
+	for _, pid := range proc.All() {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 		if err == nil && strings.Contains("\x00"+string(data), "\x00"+entry+"\x00") {
 			pids = append(pids, pid)

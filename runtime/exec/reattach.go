@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/drover-io/drover/internal/host/proctree"
-	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/internal/proc"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 // Environment variables of an init process, in addition to execinit.Marker. They let the driver find a running task
@@ -29,7 +29,7 @@ func (t *task) identityEnv() ([]string, error) {
 // adopt restores the records of running tasks that have lost them. The exit status of such a task will be unknown,
 // because the directory that init writes to is gone.
 func (d *Driver) adopt() error {
-	for _, pid := range proctree.All() {
+	for _, pid := range proc.All() {
 		t, ok := d.taskFromEnv(pid)
 		if !ok {
 			continue
@@ -70,7 +70,7 @@ func (d *Driver) taskFromEnv(pid int) (*task, bool) {
 		}
 	}
 	name, err := taskName(t.rec.ID)
-	st, statErr := proctree.ReadStat(pid)
+	st, statErr := proc.ReadStat(pid)
 	if err != nil || statErr != nil || t.rec.BootID != d.boot {
 		return nil, false
 	}
@@ -88,8 +88,8 @@ func (d *Driver) taskFromEnv(pid int) (*task, bool) {
 // restoreStarted recreates the started file. The command is init's oldest child.
 func (t *task) restoreStarted() error {
 	var command, oldest = 0, uint64(0)
-	for _, pid := range proctree.Children(t.rec.PID) {
-		if st, err := proctree.ReadStat(pid); err == nil && (command == 0 || st.Start < oldest) {
+	for _, pid := range proc.Children(t.rec.PID) {
+		if st, err := proc.ReadStat(pid); err == nil && (command == 0 || st.Start < oldest) {
 			command, oldest = pid, st.Start
 		}
 	}

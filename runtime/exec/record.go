@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/proctree"
-	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 // recordFile is the file in a task's state directory that holds its record. Init writes the other files.
@@ -118,7 +118,7 @@ func (t *task) hostPID() int {
 	if !ok {
 		return 0
 	}
-	for _, pid := range proctree.Children(t.rec.PID) {
+	for _, pid := range proc.Children(t.rec.PID) {
 		if innerPID(pid) == s.PID {
 			return pid
 		}
@@ -132,7 +132,7 @@ func (t *task) command() *process {
 	if pid == 0 {
 		return nil
 	}
-	st, err := proctree.ReadStat(pid)
+	st, err := proc.ReadStat(pid)
 	if err != nil {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/drover-io/drover/internal/task/execconfig"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -41,15 +41,15 @@ func TestConfigErrors(t *testing.T) {
 			"config.args[0]: contains a NUL byte"},
 		"NUL in command": {map[string]any{"command": "\x00"}, "config.command: contains a NUL byte"},
 	} {
-		_, err := execconfig.Decode(c.block)
+		_, err := taskconfig.DecodeExec(c.block)
 		if err == nil || !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
-		if n := len(execconfig.Check(c.block)); n != 1 && name != "typo" {
+		if n := len(taskconfig.CheckExec(c.block)); n != 1 && name != "typo" {
 			t.Errorf("%s: got %d problems", name, n)
 		}
 	}
-	got, err := execconfig.Decode(map[string]any{"command": "x", "args": []any{"a", 1, int64(2), 1e6, 0.5, true}})
+	got, err := taskconfig.DecodeExec(map[string]any{"command": "x", "args": []any{"a", 1, int64(2), 1e6, 0.5, true}})
 	if diff := cmp.Diff([]string{"a", "1", "2", "1000000", "0.5", "true"}, got.Args); err != nil || diff != "" {
 		t.Errorf("got %v %s", err, diff)
 	}

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/proctree"
-	"github.com/drover-io/drover/internal/task/execconfig"
-	"github.com/drover-io/drover/internal/task/execinit"
+	"github.com/drover-io/drover/internal/proc"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 // cleanupTimeout limits the cleanup after a failed start, when the caller's context may already be canceled.
@@ -88,7 +88,7 @@ func (d *Driver) attach(ctx context.Context, name string) (runtime.Started, bool
 
 // newStartRequest validates the task's configuration and builds the request for init.
 func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (execinit.StartRequest, error) {
-	c, err := execconfig.Decode(spec.Config)
+	c, err := taskconfig.DecodeExec(spec.Config)
 	if err != nil {
 		return execinit.StartRequest{}, err
 	}
@@ -267,7 +267,7 @@ func (d *Driver) release(ctx context.Context, t *task, in *initProcess,
 	if err := in.ready(ctx); err != nil {
 		return runtime.Started{}, err
 	}
-	st, err := proctree.ReadStat(in.pid)
+	st, err := proc.ReadStat(in.pid)
 	if err != nil {
 		return runtime.Started{}, err
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/proctree"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -62,7 +62,7 @@ func (d *Driver) Processes(_ context.Context, id runtime.TaskID) ([]int, error) 
 		return nil, fmt.Errorf("list processes of task %s: the task has exited: %w", name, runtime.ErrNotFound)
 	}
 	defer init.close()
-	return proctree.Descendants(t.rec.PID), nil
+	return proc.Descendants(t.rec.PID), nil
 }
 
 // threads counts a process's threads.
@@ -76,7 +76,7 @@ func threads(pid int) uint64 {
 func processUsage(init int) runtime.Usage {
 	const tick = uint64(time.Second / 100) // USER_HZ, on every architecture that Go supports on Linux
 	var u runtime.Usage
-	for _, pid := range proctree.Descendants(init) {
+	for _, pid := range proc.Descendants(init) {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil {
 			continue

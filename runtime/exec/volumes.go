@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 	"github.com/drover-io/drover/state"
 )
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -90,7 +90,7 @@ func (t *task) kill(ctx context.Context, name string) error {
 	if p != nil {
 		defer p.close()
 		if !t.rec.Namespaces {
-			proctree.KillDescendants(t.rec.PID)
+			proc.KillDescendants(t.rec.PID)
 		}
 		if err := p.signal(syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return err
@@ -116,7 +116,7 @@ func killMarked(ctx context.Context, entry string) error {
 			emptyScans = 0
 		}
 		for _, pid := range pids {
-			if st, err := proctree.ReadStat(pid); err == nil {
+			if st, err := proc.ReadStat(pid); err == nil {
 				if p := openProcess(pid, st.Start); p != nil {
 					_ = p.signal(syscall.SIGKILL)
 					p.close()

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/state"
 )
 

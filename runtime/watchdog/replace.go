@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/proctree"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/proc"
 )
 
 // handoverTimeout limits the wait for the lock of a killed process. Renewals are blocked meanwhile.
@@ -20,7 +20,7 @@ const handoverTimeout = time.Second
 // new one does.
 func (w *Watchdog) Replace(ctx context.Context) error {
 	var outdated []*os.Process
-	for _, pid := range proctree.All() {
+	for _, pid := range proc.All() {
 		if !w.isOutdated(pid) {
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/subprocess"
+	"github.com/drover-io/drover/internal/subprocess"
 )
 
 // ext4Features is independent of the machine's defaults, so that every supported kernel can mount every image.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/host/fsfreeze"
+	"github.com/drover-io/drover/internal/fsfreeze"
 )
 
 // maxPause limits how long flushed volumes stay frozen; see fsfreeze.Do.

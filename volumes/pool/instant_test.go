@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/fsfreeze"
+	"github.com/drover-io/drover/internal/fsfreeze"
 )
 
 var unit = []string{"log", "data"}

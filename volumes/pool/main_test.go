@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/drover-io/drover/internal/host/fsfreeze"
+	"github.com/drover-io/drover/internal/fsfreeze"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
 )

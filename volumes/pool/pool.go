@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/trash"
 	"github.com/drover-io/drover/internal/keylock"
+	"github.com/drover-io/drover/volumes/trash"
 )
 
 // Errors that callers can test for with errors.Is.

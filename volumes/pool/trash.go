@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/drover-io/drover/internal/host/trash"
+	"github.com/drover-io/drover/volumes/trash"
 )
 
 // trashDir is not a valid volume ID, so the volumes in it are neither listed nor reserved.

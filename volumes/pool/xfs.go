@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/host/trash"
+	"github.com/drover-io/drover/volumes/trash"
 )
 
 const (

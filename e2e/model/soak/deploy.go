@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/jobfile"
 )
 
 // deploy changes the release of one task as `drover deploy --env` does.

@@ -11,8 +11,8 @@ import (
 	"uuid"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // loginTTL outlasts every run, so a token that stops working was lost or revoked.

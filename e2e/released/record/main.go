@@ -31,7 +31,7 @@ var sources = []struct {
 	{"state", "^Test", 500},
 	{"sched", "^TestStories$|Snapshot", 20_000},
 	{"sched/internal/histories", "^TestShortHistories$/^snapshots$", 20_000},
-	{"api/server", "^TestRevertData", 5_000},
+	{"apiserver", "^TestRevertData", 5_000},
 }
 
 func main() {

@@ -12,7 +12,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"github.com/drover-io/drover/internal/backup/store"
+	"github.com/drover-io/drover/backup/store"
 )
 
 // Fault is a way in which the server fails.

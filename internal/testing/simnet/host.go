@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/multiplex"
+	"github.com/drover-io/drover/internal/multiplex"
 )
 
 const (

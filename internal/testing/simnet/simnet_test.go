@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/drover-io/drover/internal/network/multiplex"
+	"github.com/drover-io/drover/internal/multiplex"
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 

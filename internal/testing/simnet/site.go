@@ -2,9 +2,10 @@ package simnet
 
 import (
 	"net/netip"
-
-	"github.com/drover-io/drover/internal/network/ports"
 )
+
+// The default peer and gossip ports of an agent.
+const peerPort, gossipPort = 4647, 4648
 
 // Place puts a host behind the router of a site. Hosts of other sites then reach its agent's peer and gossip ports only
 // at the public address, which may be "". The router does not support hairpinning. Other ports stay reachable, in place
@@ -19,7 +20,7 @@ func (n *Net) Place(h *Host, site, public string) {
 // destination returns the host that receives what from sends to an address, or nil. Callers hold n.mu.
 func (n *Net) destination(from *Host, addr netip.AddrPort) *Host {
 	if to := n.hosts[addr.Addr()]; to != nil {
-		filtered := addr.Port() == ports.RPC || addr.Port() == ports.Serf
+		filtered := addr.Port() == peerPort || addr.Port() == gossipPort
 		if filtered && to.site != from.site && to.public != to.ip {
 			return nil
 		}

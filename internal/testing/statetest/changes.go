@@ -3,8 +3,8 @@ package statetest
 import (
 	"time"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Change modifies a cluster. "The job", "the allocation" and "the volume" are the fields of Cluster.

@@ -44,6 +44,6 @@ func goList(dir string, args ...string) (string, error) {
 
 // startsPrograms reports whether the purpose of an imported package is to start or find programs.
 func startsPrograms(pkg string) bool {
-	return slices.Contains([]string{"os/exec", "./e2e/testbed", "./internal/backup/restic",
-		"./internal/host/subprocess", "./internal/testing/need", "./internal/testing/ownnet"}, pkg)
+	return slices.Contains([]string{"os/exec", "./e2e/testbed", "./backup/restic",
+		"./internal/subprocess", "./internal/testing/need", "./internal/testing/ownnet"}, pkg)
 }

@@ -19,7 +19,7 @@ func TestResultsAreReusedOnlyWithoutProgramsAndOutsideCI(t *testing.T) {
 		{"true", "./sched", false},
 		{"", "./dist", false},
 		{"", "./e2e", false},
-		{"", "./internal/backup/restic", false},
+		{"", "./backup/restic", false},
 	} {
 		t.Setenv("CI", tc.ci)
 		var got []bool

@@ -35,7 +35,7 @@ type queue struct {
 
 // testOrder moves the longest packages to the front, and removes internal/arch, which `make check` runs.
 func testOrder(packages []string) []string {
-	long := []string{simulation, "./cmd/drover", "./api/server", "./e2e", "./runtime/containerd"}
+	long := []string{simulation, "./cmd/drover", "./apiserver", "./e2e", "./runtime/containerd"}
 	return append(long, slices.DeleteFunc(packages, func(p string) bool {
 		return slices.Contains(long, p) || p == "./internal/arch"
 	})...)

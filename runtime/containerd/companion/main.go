@@ -7,7 +7,7 @@ import (
 	"path"
 	"syscall"
 
-	"github.com/drover-io/drover/internal/logs/lossy"
+	"github.com/drover-io/drover/internal/lossy"
 	"github.com/drover-io/drover/runtime/containerd/internal/shim"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/drover-io/drover/internal/task/cpulist"
+	"github.com/drover-io/drover/internal/values"
 )
 
 // Cpusets pins cgroups to CPU cores with the kernel's cpuset controller.
@@ -29,7 +29,7 @@ func OpenCpusets(mount string) (*Cpusets, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the cpuset controller: %w", err)
 	}
-	if c.Cores, err = cpulist.Parse(string(text)); err != nil || len(c.Cores) == 0 {
+	if c.Cores, err = values.ParseCPUList(string(text)); err != nil || len(c.Cores) == 0 {
 		return nil, fmt.Errorf("read %s: %w", file, errors.Join(err, errors.New("no cores are available")))
 	}
 	if err := c.probe(); err != nil {
@@ -44,7 +44,7 @@ func (c *Cpusets) probe() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), cpulist.Format(c.Cores[:1])), os.Remove(dir))
+	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), values.FormatCPUList(c.Cores[:1])), os.Remove(dir))
 }
 
 // Pin restricts the cgroup at path to cores. It returns fs.ErrNotExist if the cgroup does not exist.
@@ -52,8 +52,8 @@ func (c *Cpusets) Pin(path string, cores []int) error {
 	if err := validatePath(path); err != nil {
 		return err
 	}
-	if err := writeControl(filepath.Join(c.Root, path, "cpuset.cpus"), cpulist.Format(cores)); err != nil {
-		return fmt.Errorf("pin to cores %s: %w", cpulist.Format(cores), err)
+	if err := writeControl(filepath.Join(c.Root, path, "cpuset.cpus"), values.FormatCPUList(cores)); err != nil {
+		return fmt.Errorf("pin to cores %s: %w", values.FormatCPUList(cores), err)
 	}
 	return nil
 }

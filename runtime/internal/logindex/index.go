@@ -13,8 +13,7 @@ import (
 
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/logs/tasklog"
-	"github.com/drover-io/drover/runtime/internal/truncation"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 const (
@@ -49,7 +48,7 @@ type layout struct {
 
 	Heads, Tails [2]Checksum
 	Truncated    tasklog.Offsets // see Index.Truncated
-	Sentinels    [2]truncation.Sentinel
+	Sentinels    [2]Sentinel
 }
 
 // Index holds the times of one task's output.

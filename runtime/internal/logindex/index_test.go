@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/logs/tasklog"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 // sampler simulates a task's files. Times are milliseconds since the epoch.

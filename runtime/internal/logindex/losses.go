@@ -4,8 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/drover-io/drover/internal/logs/tasklog"
-	"github.com/drover-io/drover/runtime/internal/truncation"
+	"github.com/drover-io/drover/runtime/tasklog"
 )
 
 // maxCrashes is the number of crashes whose lost output can still be restored.
@@ -111,10 +110,10 @@ func (x *Index) Truncate(s tasklog.Stream) {
 func (x *Index) Truncated() tasklog.Offsets { return x.layout.Truncated }
 
 // Sentinel returns the value that SetSentinel has recorded for a file.
-func (x *Index) Sentinel(s tasklog.Stream) truncation.Sentinel { return x.layout.Sentinels[s] }
+func (x *Index) Sentinel(s tasklog.Stream) Sentinel { return x.layout.Sentinels[s] }
 
 // SetSentinel records that a file has a sentinel block, or with 0 that it may lack one.
-func (x *Index) SetSentinel(s tasklog.Stream, sentinel truncation.Sentinel) {
+func (x *Index) SetSentinel(s tasklog.Stream, sentinel Sentinel) {
 	if x.layout.Sentinels[s] != sentinel {
 		x.layout.Sentinels[s], x.layoutChanged = sentinel, true
 	}

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/thread"
+	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/state"
 )
 
@@ -56,7 +56,7 @@ func (p Pod) IPCNamespace() (string, error) {
 }
 
 func newIPCNamespace() (ns *os.File, err error) {
-	thread.RunLocked(func() {
+	proc.RunLocked(func() {
 		if err = unix.Unshare(unix.CLONE_NEWIPC); err == nil {
 			ns, err = os.Open("/proc/thread-self/ns/ipc")
 		}

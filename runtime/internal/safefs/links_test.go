@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/host/diskspace"
 	"github.com/drover-io/drover/internal/testing/linkswap"
 	"github.com/drover-io/drover/internal/testing/memdir"
+	"github.com/drover-io/drover/runtime/diskspace"
 )
 
 func TestOperationsFollowNoLinks(t *testing.T) {

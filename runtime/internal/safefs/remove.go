@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/host/mountsafe"
+	"github.com/drover-io/drover/internal/mountsafe"
 )
 
 // RemoveTree removes a directory tree. It unmounts anything that is still mounted below it instead of deleting the

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/go-version"
 
-	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/order"
 )
 
 // Check is a compiled constraint that can be evaluated against many nodes.

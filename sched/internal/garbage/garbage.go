@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/jobcondition"
-	"github.com/drover-io/drover/sched/internal/locality"
-	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status/order"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 // Retention periods, in cluster time, and limits of garbage collection.

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/condition"
-	"github.com/drover-io/drover/internal/health/jobcondition"
-	"github.com/drover-io/drover/sched/internal/health"
-	"github.com/drover-io/drover/sched/internal/locality"
-	"github.com/drover-io/drover/sched/internal/order"
+	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/condition"
+	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status/order"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 // MaxKeptFailures limits the failed batch jobs of a namespace that outlast their retention period. A pipeline may give

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // The fourth property, for a job with a pool volume, update.snapshot and revert_data:

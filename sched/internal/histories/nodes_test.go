@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // The simulated nodes keep no state: each step derives their next reports from their last ones. A node that is down is

@@ -3,9 +3,9 @@ package histories
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // The third property: what Drover tells its users agrees with what happens.

@@ -3,8 +3,8 @@ package variables
 import (
 	"time"
 
-	"github.com/drover-io/drover/sched/internal/order"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/order"
 )
 
 // renewDelay lets variables that are written one after the other reach a pod in one deployment.

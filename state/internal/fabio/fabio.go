@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
-	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 const (
@@ -105,7 +105,7 @@ func (t *translator) checkOption(key, value string) {
 		t.Closed = fmt.Sprintf("option proto=%.64s is not supported", value)
 	case slices.Contains([]string{"strip", "prepend", "proto", "host", "redirect", "allow", "deny", "tlsskipverify",
 		"pxyproto"}, key):
-	case nearest.Name(word, guards) != "" || strings.Contains(value, "ip:"):
+	case wording.Nearest(word, guards) != "" || strings.Contains(value, "ip:"):
 		t.Closed = fmt.Sprintf("option %.64s is not supported and may restrict access", key)
 	case len(t.Ignored) < maxWarnings:
 		t.Ignored = append(t.Ignored, fmt.Sprintf("option %.64s is ignored", key))

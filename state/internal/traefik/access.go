@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // KeyRestrictsAccess reports whether the key of an unrecognized tag looks like an attempt to restrict access.
@@ -56,5 +56,5 @@ func MiddlewareOptionRestrictsAccess(kind, option, value string) bool {
 
 // resembles reports whether a word is one of words, or a misspelling of one.
 func resembles(word string, words ...string) bool {
-	return nearest.Name(word, words) != ""
+	return wording.Nearest(word, words) != ""
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -88,4 +87,4 @@ func (n aclNames) addFlag(a *cli.App, cmd *cobra.Command, dst *[]string, flag st
 }
 
 // joinOrDash returns names as a comma-separated list, or "-" if there are none.
-func joinOrDash(names []string) string { return humanize.OrDash(strings.Join(names, ", ")) }
+func joinOrDash(names []string) string { return cli.OrDash(strings.Join(names, ", ")) }

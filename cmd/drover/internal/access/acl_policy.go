@@ -10,9 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/acl"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/cmd/drover/internal/nomadacl"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -108,7 +107,7 @@ func warnAboutPolicy(ctx context.Context, a *cli.App, c *api.Client, p *state.AC
 	if stored, _, err := c.ACLPolicy(ctx, p.Name, api.QueryOptions{}); err == nil { // an update keeps the semantics
 		p = &stored.ACLPolicy
 	}
-	for _, warning := range nomadacl.Warnings(p) {
+	for _, warning := range acl.NomadWarnings(p) {
 		fmt.Fprintln(a.Err, "Warning:", warning)
 	}
 }
@@ -177,8 +176,8 @@ func newPolicyList(a *cli.App) *cobra.Command {
 		Name:         func(p api.ACLPolicyView) string { return p.Name },
 		Columns: []cli.Column[api.ACLPolicyView]{
 			{Header: "Name", Cell: func(p api.ACLPolicyView) string { return p.Name }},
-			{Header: "Built In", Cell: func(p api.ACLPolicyView) string { return humanize.YesNo(p.BuiltIn) }},
-			{Header: "Description", Cell: func(p api.ACLPolicyView) string { return humanize.OrDash(p.Description) }},
+			{Header: "Built In", Cell: func(p api.ACLPolicyView) string { return cli.YesNo(p.BuiltIn) }},
+			{Header: "Description", Cell: func(p api.ACLPolicyView) string { return cli.OrDash(p.Description) }},
 		},
 	})
 }
@@ -201,8 +200,8 @@ func newPolicyInfo(a *cli.App) *cobra.Command {
 			}
 			return s.PrintNamed(a.Out, p, p.Name, func(w io.Writer) error {
 				if !rules {
-					fields := []string{"Name", p.Name, "Description", humanize.OrDash(p.Description),
-						"Built In", humanize.YesNo(p.BuiltIn)}
+					fields := []string{"Name", p.Name, "Description", cli.OrDash(p.Description),
+						"Built In", cli.YesNo(p.BuiltIn)}
 					if p.JobACL != nil {
 						fields = append(fields, "Applies To", describeJobACL(p.JobACL))
 					}

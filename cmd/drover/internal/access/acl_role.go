@@ -12,8 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -47,7 +46,7 @@ func newRoleCreate(a *cli.App) *cobra.Command {
 			}
 			if _, _, err := c.ACLRole(ctx, role.Name, api.QueryOptions{}); err == nil {
 				return fmt.Errorf("role %q already exists\n  Update it with `%s`", role.Name,
-					suggest.Command("acl role update", "", role.Name))
+					wording.Command("acl role update", "", role.Name))
 			} else if !errors.Is(err, api.ErrNotFound) {
 				return err
 			}
@@ -73,7 +72,7 @@ func saveRole(ctx context.Context, a *cli.App, c *api.Client, role *state.ACLRol
 }
 
 func writeRole(w io.Writer, r *state.ACLRole) error {
-	return cli.WriteKeyValues(w, "Name", r.Name, "Description", humanize.OrDash(r.Description), "Policies",
+	return cli.WriteKeyValues(w, "Name", r.Name, "Description", cli.OrDash(r.Description), "Policies",
 		joinOrDash(r.Policies))
 }
 
@@ -128,7 +127,7 @@ func newRoleList(a *cli.App) *cobra.Command {
 		Columns: []cli.Column[state.ACLRole]{
 			{Header: "Name", Cell: func(r state.ACLRole) string { return r.Name }},
 			{Header: "Policies", Cell: func(r state.ACLRole) string { return joinOrDash(r.Policies) }},
-			{Header: "Description", Cell: func(r state.ACLRole) string { return humanize.OrDash(r.Description) }},
+			{Header: "Description", Cell: func(r state.ACLRole) string { return cli.OrDash(r.Description) }},
 		},
 	})
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -94,7 +93,7 @@ DROVER_CREDENTIALS that replaces those variables. It is the field Credentials.`,
 }
 
 func tokenFields(t *api.ACLTokenView) []string {
-	fields := []string{"Name", humanize.OrDash(t.Name), "Type", t.Type, "Policies", formatPolicies(t), "Roles",
+	fields := []string{"Name", cli.OrDash(t.Name), "Type", t.Type, "Policies", formatPolicies(t), "Roles",
 		joinOrDash(t.Roles),
 		"Create Time", t.CreateTime.Local().Format(time.RFC3339), "Expires", formatExpiry(t)}
 	if t.RenewalPeriod > 0 {
@@ -186,7 +185,7 @@ func newTokenList(a *cli.App) *cobra.Command {
 		Empty:        "No tokens. Create one with `drover acl token create`.",
 		Name:         func(t api.ACLTokenView) string { return t.AccessorID },
 		Columns: []cli.Column[api.ACLTokenView]{
-			{Header: "Name", Cell: func(t api.ACLTokenView) string { return humanize.OrDash(t.Name) }},
+			{Header: "Name", Cell: func(t api.ACLTokenView) string { return cli.OrDash(t.Name) }},
 			{Header: "Type", Cell: func(t api.ACLTokenView) string { return t.Type }},
 			{Header: "Accessor ID", Cell: func(t api.ACLTokenView) string { return t.AccessorID }},
 			{Header: "Policies", Cell: func(t api.ACLTokenView) string { return formatPolicies(&t) }},

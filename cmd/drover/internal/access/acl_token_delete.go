@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -101,8 +100,8 @@ func warnOfOtherRegions(ctx context.Context, a *cli.App, user string) {
 			access = "may still have access to region %s, which could not be checked"
 		}
 		fmt.Fprintf(a.Err, "Warning: %s %s. Remove the user: drover --region %s acl token delete %s\n",
-			cli.OneLine(user), fmt.Sprintf(access, cli.OneLine(r.Region)), humanize.ShellQuote(cli.OneLine(r.Region)),
-			humanize.ShellQuote(cli.OneLine(user)))
+			cli.OneLine(user), fmt.Sprintf(access, cli.OneLine(r.Region)), cli.ShellQuote(cli.OneLine(r.Region)),
+			cli.ShellQuote(cli.OneLine(user)))
 	}
 }
 

@@ -11,8 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // minTokenPrefix is the shortest accessor ID prefix that selects a token for modification. It keeps the name of a
@@ -39,7 +38,7 @@ func tokenFinder(
 
 // pickToken returns the token that word identifies, or an error unless exactly one matches.
 func pickToken(all []api.ACLTokenView, word string, minPrefix int) (api.ACLTokenView, error) {
-	found := nearest.Matches(word, all, func(t api.ACLTokenView) (string, string) { return t.AccessorID, t.Name })
+	found := wording.Matches(word, all, func(t api.ACLTokenView) (string, string) { return t.AccessorID, t.Name })
 	if len(word) < minPrefix {
 		found = slices.DeleteFunc(found, func(t api.ACLTokenView) bool { return t.Name != word })
 	}
@@ -54,7 +53,7 @@ func pickToken(all []api.ACLTokenView, word string, minPrefix int) (api.ACLToken
 	const maxListed = 10
 	var list strings.Builder
 	for _, t := range found[:min(len(found), maxListed)] {
-		fmt.Fprintf(&list, "\n    %s  %s  created %s  %s", t.AccessorID, cli.OneLine(humanize.OrDash(t.Name)),
+		fmt.Fprintf(&list, "\n    %s  %s  created %s  %s", t.AccessorID, cli.OneLine(cli.OrDash(t.Name)),
 			t.CreateTime.Local().Format(time.RFC3339),
 			cmp.Or(strings.Join(slices.Concat(t.Policies, t.Roles), ","), t.Type))
 	}
@@ -72,7 +71,7 @@ func tokenNotFound(all []api.ACLTokenView, word string) error {
 			fmt.Sprintf("use at least %d characters of an accessor ID", minTokenPrefix),
 			"no token is named %q", word)
 	}
-	if near := nearest.Name(word, cli.Names(all, func(t api.ACLTokenView) string { return t.Name })); near != "" {
+	if near := wording.Nearest(word, cli.Names(all, func(t api.ACLTokenView) string { return t.Name })); near != "" {
 		hint = "did you mean " + near + "?"
 	}
 	return api.NewError(api.CodeNotFound, hint, "no token has the name or accessor ID %q", word)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // createdToken is a new token with the connection settings that a CI pipeline needs.
@@ -37,7 +36,7 @@ func withConnectionInfo(ctx context.Context, a *cli.App, c *api.Client, t *api.N
 	info, err := c.AccessInfo(ctx)
 	if err != nil {
 		fmt.Fprintf(a.Err, "Warning: cannot get the servers' addresses and the CA certificate: %s.\n",
-			humanize.BriefError(err))
+			cli.BriefError(err))
 		return out
 	}
 	out.Address = serverAddresses(a, info)

@@ -10,12 +10,10 @@ import (
 	"uuid"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // regionAccess returns how other machines reach the region of a, without a token. It fails if the region's response
@@ -93,7 +91,7 @@ func inviteToRegions(ctx context.Context, a *cli.App, req *api.InvitationRequest
 		homeFirst(a, regions)
 		urls, _ := cli.ParseAddresses(regions[0].Address, true) // regionAccess has checked them
 		fmt.Fprintf(a.Out, "drover login %s --token %s\n",
-			humanize.ShellQuote(omitDefaultPort(cli.HostPort(urls[0]), ports.HTTP)),
+			cli.ShellQuote(omitDefaultPort(cli.HostPort(urls[0]), state.DefaultHTTPPort)),
 			cli.EncodeRegions(cli.InvitationsPrefix, regions))
 	}
 	return results.Finish(a)

@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // NewContextCommand returns the `context` command.
@@ -93,12 +92,12 @@ func newContextList(a *cli.App) *cobra.Command {
 				Columns: []cli.Column[contextView]{
 					{Header: "Current", Cell: func(c contextView) string { return currentMarker(c.Current) }},
 					{Header: "Name", Cell: func(c contextView) string { return c.Name }},
-					{Header: "Address", Cell: func(c contextView) string { return humanize.OrDash(c.Address) }},
-					{Header: "Namespace", Cell: func(c contextView) string { return humanize.OrDash(c.Namespace) }},
-					{Header: "Region", Cell: func(c contextView) string { return humanize.OrDash(c.Region) }},
-					{Header: "Token", Cell: func(c contextView) string { return humanize.YesNo(c.HasToken) }},
+					{Header: "Address", Cell: func(c contextView) string { return cli.OrDash(c.Address) }},
+					{Header: "Namespace", Cell: func(c contextView) string { return cli.OrDash(c.Namespace) }},
+					{Header: "Region", Cell: func(c contextView) string { return cli.OrDash(c.Region) }},
+					{Header: "Token", Cell: func(c contextView) string { return cli.YesNo(c.HasToken) }},
 					{Header: "Group", Wide: !grouped, Cell: func(c contextView) string {
-						return humanize.OrDash(c.Group)
+						return cli.OrDash(c.Group)
 					}},
 				},
 			})
@@ -299,10 +298,10 @@ func newContextShow(a *cli.App) *cobra.Command {
 			v := newContextView(c, current)
 			return s.PrintNamed(a.Out, v, v.Name, func(w io.Writer) error {
 				fields := []string{
-					"Name", v.Name, "In Use", humanize.YesNo(v.Current), "Address", humanize.OrDash(v.Address),
-					"Namespace", humanize.OrDash(v.Namespace), "Region", humanize.OrDash(v.Region), "Token",
-					humanize.YesNo(v.HasToken),
-					"CA Cert", humanize.YesNo(v.HasCACert), "Servers", humanize.OrDash(strings.Join(v.Servers, ", ")),
+					"Name", v.Name, "In Use", cli.YesNo(v.Current), "Address", cli.OrDash(v.Address),
+					"Namespace", cli.OrDash(v.Namespace), "Region", cli.OrDash(v.Region), "Token",
+					cli.YesNo(v.HasToken),
+					"CA Cert", cli.YesNo(v.HasCACert), "Servers", cli.OrDash(strings.Join(v.Servers, ", ")),
 				}
 				if v.Group != "" {
 					fields = append(fields, "Group", v.Group)

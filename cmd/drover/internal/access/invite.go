@@ -10,10 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/network/ports"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 // NewInviteCommand returns the `invite` command.
@@ -94,7 +93,7 @@ func invite(ctx context.Context, a *cli.App, c *api.Client, req *api.InvitationR
 		fmt.Fprintln(a.Out, JoinCommandLine(i))
 		return nil
 	}
-	fmt.Fprintf(a.Out, "drover login %s --token %s\n", omitDefaultPort(i.Web, ports.HTTP), i.Token)
+	fmt.Fprintf(a.Out, "drover login %s --token %s\n", omitDefaultPort(i.Web, state.DefaultHTTPPort), i.Token)
 	if i.BrowserURL != "" { // on stderr, because scripts run or parse the output
 		fmt.Fprintf(a.Err, "Or accept it in a browser: %s/ui/#invitation=%s\n", invitationURL(a, i), i.Token)
 	}

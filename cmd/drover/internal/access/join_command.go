@@ -5,12 +5,12 @@ import (
 	"strconv"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/network/ports"
+	"github.com/drover-io/drover/state"
 )
 
 // JoinCommandLine returns the command to run on a machine to join the cluster.
 func JoinCommandLine(i *api.NewInvitation) string {
-	return "drover join " + omitDefaultPort(i.Server, ports.RPC) + " --token " + i.Token
+	return "drover join " + omitDefaultPort(i.Server, state.DefaultRPCPort) + " --token " + i.Token
 }
 
 // omitDefaultPort returns addr without its port if the port is defaultPort.

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
-	"github.com/drover-io/drover/internal/network/ports"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state"
 )
 
 // NewLoginCommand returns the `login` command.
@@ -206,7 +206,7 @@ func loginURLs(list string) ([]string, error) {
 			return nil, fmt.Errorf("invalid address %q: expected host, host:port or https://host:port", addr)
 		}
 		if _, _, err := net.SplitHostPort(addr); err != nil {
-			addr = net.JoinHostPort(strings.Trim(addr, "[]"), strconv.Itoa(ports.HTTP))
+			addr = net.JoinHostPort(strings.Trim(addr, "[]"), strconv.Itoa(state.DefaultHTTPPort))
 		}
 		urls = append(urls, addr)
 	}

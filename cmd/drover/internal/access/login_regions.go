@@ -12,10 +12,9 @@ import (
 	"uuid"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/trust"
 )
 
 // regionLoginTimeout is how long a login waits for a region before it keeps the invitation for later.
@@ -156,7 +155,7 @@ func saveLogins(a *cli.App, logins []regionLogin) error {
 		case l.err != nil:
 			fmt.Fprintf(a.Err, "Warning: region %s is not available: %s\n  Context %q keeps the invitation, and the "+
 				"first command that reaches the region before it expires logs in.\n",
-				c.Region, cli.OneLine(humanize.BriefError(l.err)), c.Name)
+				c.Region, cli.OneLine(cli.BriefError(l.err)), c.Name)
 		case l.token == nil:
 			fmt.Fprintf(a.Out, "Already logged in to region %s with context %q.\n", c.Region, c.Name)
 		default:
@@ -173,7 +172,7 @@ func saveLogins(a *cli.App, logins []regionLogin) error {
 		fmt.Fprintf(a.Out, "Commands now use region %s. Select another with --region.\n", current.Region)
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("the login failed in %s", humanize.Join(failed))
+		return fmt.Errorf("the login failed in %s", cli.Join(failed))
 	}
 	return nil
 }

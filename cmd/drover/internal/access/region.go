@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // NewRegionCommand returns the `region` command.
@@ -137,12 +136,12 @@ func regionList(items []regionItem) cli.List[regionItem] {
 		Columns: []cli.Column[regionItem]{
 			{Header: "Name", Cell: func(x regionItem) string { return x.Name }},
 			{Header: "Status", Cell: func(x regionItem) string { return x.Status }},
-			{Header: "Context", Cell: func(x regionItem) string { return humanize.OrDash(x.Context) }},
+			{Header: "Context", Cell: func(x regionItem) string { return cli.OrDash(x.Context) }},
 			{Header: "Gateways", DropOrder: 1, Cell: func(x regionItem) string { return ofPeer(x, x.Gateways) }},
 			{Header: "Ready Ports", DropOrder: 2, Cell: func(x regionItem) string { return ofPeer(x, x.Ready) }},
-			{Header: "URL", Wide: true, Cell: func(x regionItem) string { return humanize.OrDash(x.URL) }},
+			{Header: "URL", Wide: true, Cell: func(x regionItem) string { return cli.OrDash(x.URL) }},
 			{Header: "Message", Wide: !hasMessage, Cell: func(x regionItem) string {
-				return humanize.OrDash(x.Message)
+				return cli.OrDash(x.Message)
 			}},
 		},
 	}

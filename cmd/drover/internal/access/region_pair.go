@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -210,7 +209,7 @@ func waitConnected(ctx context.Context, x, y *pairSide, timeout time.Duration) e
 func (s *pairSide) connectedTo(ctx context.Context, other *pairSide) error {
 	v, _, err := readRegion(ctx, s.client, api.QueryOptions{})
 	if err != nil {
-		return fmt.Errorf("region %s: %s", s.view.Name, cli.OneLine(humanize.BriefError(err)))
+		return fmt.Errorf("region %s: %s", s.view.Name, cli.OneLine(cli.BriefError(err)))
 	}
 
 	i := slices.IndexFunc(v.Peers, func(p api.PeerView) bool { return p.Name == other.view.Name })

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // revokeUser revokes everything with which a person can access the cluster, and prints what that was and what remains.
@@ -50,10 +49,10 @@ func revokeUser(
 	fmt.Fprintf(a.Out, "%s has no tokens or invitations left. Their shells and streams close within a second.\n"+
 		"Their jobs keep running, and the stacks that they set up keep following Git.\n"+
 		"Other tokens and invitations that they created without single sign-on stay valid.\n"+
-		"To review those: drover audit --actor %s\n", shown, humanize.ShellQuote(shown))
+		"To review those: drover audit --actor %s\n", shown, cli.ShellQuote(shown))
 	for _, other := range revoked.Similar {
 		fmt.Fprintf(a.Err, "Warning: %s still has access, and may be the same person. To remove them too: drover acl "+
-			"token delete %s --all\n", cli.OneLine(other), humanize.ShellQuote(cli.OneLine(other)))
+			"token delete %s --all\n", cli.OneLine(other), cli.ShellQuote(cli.OneLine(other)))
 	}
 	if _, _, err := c.ACLSelf(ctx, api.QueryOptions{}); errors.Is(err, api.ErrForbidden) {
 		fmt.Fprintln(a.Err, "Warning: you have removed yourself. Root on a server can invite you again.")
@@ -93,7 +92,7 @@ func warnOfAccessElsewhere(ctx context.Context, a *cli.App, user string) {
 		if r.Value || r.Err != nil {
 			region, shown := cli.OneLine(r.Region), cli.OneLine(user)
 			fmt.Fprintf(a.Err, "Warning: %s %s access to region %s. Remove it: drover --region %s acl token delete "+
-				"%s --all\n", shown, access, region, humanize.ShellQuote(region), humanize.ShellQuote(shown))
+				"%s --all\n", shown, access, region, cli.ShellQuote(region), cli.ShellQuote(shown))
 		}
 	}
 }

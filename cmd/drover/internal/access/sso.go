@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -47,7 +46,7 @@ Pull requests match only a rule that names their event_name or pipeline_source.`
 		}
 
 		_, err := fmt.Fprintf(a.Out, "New logins at %s with %s get %s.\n", issuer, ruleFlags(r),
-			humanize.Join(r.Policies))
+			cli.Join(r.Policies))
 		return err
 	})
 }
@@ -68,7 +67,7 @@ meet another rule.`,
 
 		removed := "the rule " + ruleFlags(r)
 		if len(r.Policies) > 0 {
-			removed = humanize.Join(r.Policies) + " from " + removed
+			removed = cli.Join(r.Policies) + " from " + removed
 		}
 		_, err := fmt.Fprintf(a.Out, "Removed %s of %s, and revoked the tokens that the rule granted.\n",
 			removed, issuer)
@@ -148,7 +147,7 @@ func ruleFlags(r state.SSORule) string {
 	for _, name := range slices.Sorted(maps.Keys(r.Claims)) {
 		flags = append(flags, "--claim", name+"="+r.Claims[name])
 	}
-	return strings.Join(cli.Names(flags, humanize.ShellQuote), " ")
+	return strings.Join(cli.Names(flags, cli.ShellQuote), " ")
 }
 
 func newSSOList(a *cli.App) *cobra.Command {

@@ -11,8 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -98,7 +97,7 @@ func (o actionOptions) namedAlloc(ctx context.Context, c *api.Client) (api.Alloc
 	x, err := c.FindAllocation(ctx, o.allocID, api.QueryOptions{})
 	if err == nil && (o.jobID != "" && o.jobID != x.JobID || o.group != "" && o.group != x.TaskGroup) {
 		err = fmt.Errorf("allocation %s belongs to group %q of job %q; correct or omit --job and --group",
-			humanize.ShortID(x.ID, false), x.TaskGroup, x.JobID)
+			cli.ShortID(x.ID, false), x.TaskGroup, x.JobID)
 	}
 	return x, err
 }
@@ -143,8 +142,8 @@ func (o actionOptions) find(job *state.Job, name string) (Action, error) {
 func listActions(all []Action) string {
 	var b strings.Builder
 	for _, a := range all {
-		fmt.Fprintf(&b, "\n  --group %s --task %s %s", humanize.ShellQuote(a.Group), humanize.ShellQuote(a.Task),
-			humanize.ShellQuote(a.Name))
+		fmt.Fprintf(&b, "\n  --group %s --task %s %s", cli.ShellQuote(a.Group), cli.ShellQuote(a.Task),
+			cli.ShellQuote(a.Name))
 	}
 	return b.String()
 }
@@ -162,7 +161,7 @@ func runningAlloc(ctx context.Context, c *api.Client, job *state.Job, action Act
 	}
 	if err == nil && newest.ID == "" {
 		err = fmt.Errorf("task %q of group %q is not running in any allocation; see `%s`",
-			action.Task, action.Group, suggest.Command("job status", job.Namespace, job.ID))
+			action.Task, action.Group, wording.Command("job status", job.Namespace, job.ID))
 	}
 	return newest, err
 }

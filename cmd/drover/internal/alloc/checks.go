@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -53,7 +52,7 @@ func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, ref string) 
 	}
 	return s.Print(a.Out, all, func(w io.Writer) error {
 		if len(all) == 0 {
-			_, err := fmt.Fprintf(w, "Allocation %s has no active health checks.\n", humanize.ShortID(x.ID, false))
+			_, err := fmt.Fprintf(w, "Allocation %s has no active health checks.\n", cli.ShortID(x.ID, false))
 			return err
 		}
 		list := slices.SortedFunc(maps.Values(all), func(a, b api.CheckStatus) int {
@@ -64,7 +63,7 @@ func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, ref string) 
 		var rows [][]string
 		for _, k := range list {
 			rows = append(rows, []string{
-				checkDisplayName(k.Check), humanize.OrDash(k.Service), k.Status, humanize.Time(k.Since),
+				checkDisplayName(k.Check), cli.OrDash(k.Service), k.Status, cli.Time(k.Since),
 				outputCell(k.Status, k.Output),
 			})
 		}
@@ -81,7 +80,7 @@ func outputCell(status, s string) string {
 	if status == state.CheckPassing {
 		limit = maxCheckCell
 	}
-	return humanize.OrDash(cli.Truncate(strings.Join(strings.Fields(s), " "), limit))
+	return cli.OrDash(cli.Truncate(strings.Join(strings.Fields(s), " "), limit))
 }
 
 // writeChecks prints the status of a task's health checks.
@@ -92,7 +91,7 @@ func writeChecks(w io.Writer, checks []state.CheckState) error {
 	var rows [][]string
 	for _, k := range checks {
 		rows = append(rows, []string{
-			checkDisplayName(k.Name), k.Status, humanize.Time(k.Since), outputCell(k.Status, k.Output),
+			checkDisplayName(k.Name), k.Status, cli.Time(k.Since), outputCell(k.Status, k.Output),
 		})
 	}
 	fmt.Fprintln(w)
@@ -112,7 +111,7 @@ func WriteFailingChecks(w io.Writer, allocs []api.AllocListItem) {
 					fmt.Fprintln(w, "\nFailing Checks")
 					titlePrinted = true
 				}
-				fmt.Fprintf(w, "  %s (%s) on %s: %s is %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName,
+				fmt.Fprintf(w, "  %s (%s) on %s: %s is %s: %s\n", x.Name, cli.ShortID(x.ID, false), x.NodeName,
 					checkDisplayName(k.Name), k.Status, outputCell(k.Status, k.Output))
 			}
 		}

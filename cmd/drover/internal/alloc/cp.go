@@ -19,7 +19,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/archive"
 )
 
@@ -133,7 +132,7 @@ func (cp *copier) request(p string) api.FileRequest {
 func (cp *copier) download(ctx context.Context, from, to string) error {
 	info, err := cp.client.StatFile(ctx, cp.request(from))
 	if err != nil {
-		return withListHint(err, humanize.ShortID(cp.base.AllocID, false))
+		return withListHint(err, cli.ShortID(cp.base.AllocID, false))
 	}
 	if local, err := os.Stat(to); err == nil && local.IsDir() || strings.HasSuffix(filepath.ToSlash(to), "/") {
 		to = filepath.Join(to, path.Base(path.Clean("/"+from)))
@@ -160,7 +159,7 @@ func (cp *copier) download(ctx context.Context, from, to string) error {
 	if err := cp.unpack(root, name, body); err != nil {
 		return fmt.Errorf("copy from the allocation: %w", err)
 	}
-	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", humanize.Plural(cp.copied, "file"), to)
+	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", cli.Plural(cp.copied, "file"), to)
 	return nil
 }
 
@@ -277,7 +276,7 @@ func (cp *copier) upload(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", humanize.Plural(cp.copied, "file"), path.Join(dir, name))
+	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", cli.Plural(cp.copied, "file"), path.Join(dir, name))
 	return nil
 }
 

@@ -15,7 +15,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/archive"
 )
 
@@ -69,7 +68,7 @@ func (cp *copier) downloadFromContainer(ctx context.Context, from, to string) er
 		return fmt.Errorf("copy from the container: %w", err)
 	}
 
-	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", humanize.Plural(cp.copied, "file"), filepath.Join(to, name))
+	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", cli.Plural(cp.copied, "file"), filepath.Join(to, name))
 	return nil
 }
 
@@ -150,6 +149,6 @@ func (cp *copier) uploadToContainer(ctx context.Context, from, to string) error 
 	if err := errors.Join(packErr, err); err != nil {
 		return fmt.Errorf("copy into the directory %s of the container: %w", dir, err)
 	}
-	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", humanize.Plural(cp.copied, "file"), path.Join(dir, name))
+	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", cli.Plural(cp.copied, "file"), path.Join(dir, name))
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -61,7 +60,7 @@ func writeCrash(w io.Writer, name string, t *state.CrashTail) {
 	if t == nil {
 		return
 	}
-	fmt.Fprintf(w, "\nLast failure of task %q, %s: %s\n", name, humanize.Time(t.Time), SimplifyCheckNames(t.Reason))
+	fmt.Fprintf(w, "\nLast failure of task %q, %s: %s\n", name, cli.Time(t.Time), SimplifyCheckNames(t.Reason))
 	if len(t.Stderr) == 0 && len(t.Stdout) == 0 {
 		fmt.Fprintln(w, "  no output, or no permission to read logs")
 	}

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/failfast"
 )
 
 // longMessage is the minimum length of a message that is deduplicated.

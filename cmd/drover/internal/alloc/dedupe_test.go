@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 func TestMessageDeduper(t *testing.T) {

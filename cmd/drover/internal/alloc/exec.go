@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // errDisconnected is the cancellation cause when the user types the escape sequence.
@@ -160,7 +159,7 @@ func exec(ctx context.Context, a *cli.App, o execOptions, ref string, command []
 // explainNotRunning adds a hint to the error about a task that is not running.
 func explainNotRunning(err error, allocID string) error {
 	if errors.Is(err, api.ErrConflict) {
-		err = fmt.Errorf("%w\n  See `drover alloc status %s`", err, humanize.ShortID(allocID, false))
+		err = fmt.Errorf("%w\n  See `drover alloc status %s`", err, cli.ShortID(allocID, false))
 	}
 	return err
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // Exit codes for a command that could not be started in a task.
@@ -29,7 +28,7 @@ func findShell(ctx context.Context, c *api.Client, req api.ExecRequest, hint str
 		}
 	}
 	return nil, cli.ExitError{
-		Err: fmt.Errorf("no shell found in the task: tried %s\n  %s", humanize.Join(shells), hint), Code: exitNotFound,
+		Err: fmt.Errorf("no shell found in the task: tried %s\n  %s", cli.Join(shells), hint), Code: exitNotFound,
 	}
 }
 
@@ -38,7 +37,7 @@ func (o execOptions) noShellHint(ref, allocID string) string {
 		return fmt.Sprintf("Run a specific program with `drover exec --new %s <command>`", ref)
 	}
 
-	id := humanize.ShortID(allocID, false)
+	id := cli.ShortID(allocID, false)
 	return fmt.Sprintf("Run a specific program with `drover exec %s <command>`, or list the allocation's files with "+
 		"`drover fs ls %s`", id, id)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -67,8 +66,8 @@ func (f *Failure) Print(w io.Writer) {
 	if f == nil {
 		return
 	}
-	fmt.Fprintf(w, "\nLast Failure\n  %s (%s) on %s, %s: task %q: %s\n", f.Name, humanize.ShortID(f.AllocID, false),
-		f.NodeName, humanize.Time(f.Time), f.Task, cli.OneLine(SimplifyCheckNames(f.Reason)))
+	fmt.Fprintf(w, "\nLast Failure\n  %s (%s) on %s, %s: task %q: %s\n", f.Name, cli.ShortID(f.AllocID, false),
+		f.NodeName, cli.Time(f.Time), f.Task, cli.OneLine(SimplifyCheckNames(f.Reason)))
 	writeOutput(w, "    ", &f.CrashTail)
-	fmt.Fprintf(w, "  See: drover alloc status %s\n", humanize.ShortID(f.AllocID, false))
+	fmt.Fprintf(w, "  See: drover alloc status %s\n", cli.ShortID(f.AllocID, false))
 }

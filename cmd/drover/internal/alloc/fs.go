@@ -12,8 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // NewFSCommand returns the `alloc fs` command.
@@ -39,7 +38,7 @@ func NewFSCommand(a *cli.App) *cobra.Command {
 // withListHint adds the command that lists an allocation's files to a not-found error.
 func withListHint(err error, ref string) error {
 	if errors.Is(err, api.ErrNotFound) {
-		return fmt.Errorf("%w\n  List the files with `%s`", err, suggest.Command("alloc fs ls", "", ref))
+		return fmt.Errorf("%w\n  List the files with `%s`", err, wording.Command("alloc fs ls", "", ref))
 	}
 	return err
 }
@@ -110,8 +109,8 @@ func newFSList(a *cli.App) *cobra.Command {
 func fileColumns() []cli.Column[api.FileInfo] {
 	return []cli.Column[api.FileInfo]{
 		{Header: "Mode", Cell: func(x api.FileInfo) string { return x.FileMode }},
-		{Header: "Size", Cell: func(x api.FileInfo) string { return humanize.Bytes(x.Size) }},
-		{Header: "Modified", Cell: func(x api.FileInfo) string { return humanize.Time(x.ModTime.UnixNano()) }},
+		{Header: "Size", Cell: func(x api.FileInfo) string { return cli.Bytes(x.Size) }},
+		{Header: "Modified", Cell: func(x api.FileInfo) string { return cli.Time(x.ModTime.UnixNano()) }},
 		{Header: "Name", Cell: fileCell},
 	}
 }
@@ -146,8 +145,8 @@ func newFSStat(a *cli.App) *cobra.Command {
 			}
 			return s.PrintNamed(a.Out, info, info.Name, func(w io.Writer) error {
 				return cli.WriteKeyValues(w,
-					"Name", fileCell(info), "Mode", info.FileMode, "Size", humanize.Bytes(info.Size),
-					"Bytes", fmt.Sprint(info.Size), "Modified", humanize.Time(info.ModTime.UnixNano()),
+					"Name", fileCell(info), "Mode", info.FileMode, "Size", cli.Bytes(info.Size),
+					"Bytes", fmt.Sprint(info.Size), "Modified", cli.Time(info.ModTime.UnixNano()),
 				)
 			})
 		},

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // NewList returns a list of allocations, newest first. Set jobs if they may belong to several jobs.
@@ -27,9 +26,9 @@ func NewList(allocs []api.AllocListItem, verbose, jobs bool) cli.List[api.AllocL
 	addWide := func(header string, cell func(api.AllocListItem) string) {
 		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: header, Wide: true, Cell: cell})
 	}
-	add("ID", 0, func(x api.AllocListItem) string { return humanize.ShortID(x.ID, verbose) })
+	add("ID", 0, func(x api.AllocListItem) string { return cli.ShortID(x.ID, verbose) })
 	addWide("Name", func(x api.AllocListItem) string { return x.Name })
-	add("Node ID", 7, func(x api.AllocListItem) string { return humanize.ShortID(x.NodeID, verbose) })
+	add("Node ID", 7, func(x api.AllocListItem) string { return cli.ShortID(x.NodeID, verbose) })
 	add("Node", 0, func(x api.AllocListItem) string { return x.NodeName })
 	if jobs {
 		addWide("Namespace", func(x api.AllocListItem) string { return x.Namespace })
@@ -44,10 +43,10 @@ func NewList(allocs []api.AllocListItem, verbose, jobs bool) cli.List[api.AllocL
 	}
 	addTime("Created", 2, func(x api.AllocListItem) int64 { return x.CreateTime })
 	addTime("Modified", 6, func(x api.AllocListItem) int64 { return x.ModifyTime })
-	addWide("Address", func(x api.AllocListItem) string { return humanize.OrDash(x.Address) })
+	addWide("Address", func(x api.AllocListItem) string { return cli.OrDash(x.Address) })
 	addWide("Ports", formatPorts)
 	addWide("Description", func(x api.AllocListItem) string {
-		return humanize.OrDash(SimplifyCheckNames(x.ClientDescription))
+		return cli.OrDash(SimplifyCheckNames(x.ClientDescription))
 	})
 	add("Restarts", 3, func(x api.AllocListItem) string { return strconv.Itoa(restartCount(x)) })
 	return l
@@ -68,7 +67,7 @@ func formatPorts(x api.AllocListItem) string {
 	for _, p := range x.Ports {
 		out = append(out, p.Label+"="+net.JoinHostPort(p.HostIP, strconv.Itoa(p.HostPort)))
 	}
-	return humanize.OrDash(strings.Join(out, " "))
+	return cli.OrDash(strings.Join(out, " "))
 }
 
 // WriteTable prints a table of allocations as part of a status page.

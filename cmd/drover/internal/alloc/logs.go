@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // LogOptions holds the flags of `alloc logs` and `job logs`.
@@ -183,7 +182,7 @@ func (o *LogOptions) printBytes(ctx context.Context, a *cli.App, c *api.Client, 
 		}
 		for _, kind := range o.streams() {
 			streams = append(streams, logStream{
-				req: o.request(x.ID, task, kind), prefix: prefix, allocID: humanize.ShortID(x.ID, false),
+				req: o.request(x.ID, task, kind), prefix: prefix, allocID: cli.ShortID(x.ID, false),
 			})
 		}
 	}
@@ -228,7 +227,7 @@ func (o *LogOptions) printLines(ctx context.Context, a *cli.App, c *api.Client, 
 		return o.checkReadable(ctx, c, first)
 	case p.incomplete && len(allocs) == 1:
 		return fmt.Errorf("lost the connection while reading the logs of %s; try again",
-			humanize.ShortID(first.ID, false))
+			cli.ShortID(first.ID, false))
 	case p.incomplete && !a.IsTerminal():
 		return errors.New("the logs of some allocations are missing; try again")
 	}
@@ -266,13 +265,13 @@ func previousOf(
 	if x.PreviousAllocation == "" {
 		return x, fmt.Errorf("allocation %s has no previous logs: it has not restarted and did not replace another "+
 			"allocation",
-			humanize.ShortID(x.ID, false))
+			cli.ShortID(x.ID, false))
 	}
 	o.previous = false
 	prev, err := c.FindAllocation(ctx, x.PreviousAllocation, api.QueryOptions{Namespace: x.Namespace, Stale: o.stale})
 	if err == nil {
 		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s, which was replaced by %s:\n",
-			humanize.ShortID(prev.ID, false), prev.Name, prev.NodeName, humanize.ShortID(x.ID, false))
+			cli.ShortID(prev.ID, false), prev.Name, prev.NodeName, cli.ShortID(x.ID, false))
 	}
 	return prev, err
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -88,7 +87,7 @@ func (p *LinePrinter) followJob(current []api.AllocListItem, after uint64) {
 
 func allocLabel(line api.LogLine) string {
 	name, task, _ := strings.Cut(line.Name, " ")
-	return strings.TrimSpace(name + " " + humanize.ShortID(line.Alloc, false) + " " + task)
+	return strings.TrimSpace(name + " " + cli.ShortID(line.Alloc, false) + " " + task)
 }
 
 // Printed reports whether any line has been printed.
@@ -198,7 +197,7 @@ func (p *LinePrinter) write(line api.LogLine) error {
 	if p.announced != nil && !p.announced[line.Alloc] {
 		p.announced[line.Alloc] = true
 		name, _, _ := strings.Cut(line.Name, " ")
-		fmt.Fprintf(p.merger.app.Err, "Logs of %s (%s.%s):\n", humanize.ShortID(line.Alloc, false), p.Request.JobID,
+		fmt.Fprintf(p.merger.app.Err, "Logs of %s (%s.%s):\n", cli.ShortID(line.Alloc, false), p.Request.JobID,
 			name)
 	}
 	if p.timestamps && line.Approximate && !p.approximated {

@@ -9,8 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -51,7 +50,7 @@ func (o *LogOptions) selectAllocs(
 		return allocs, nil
 	}
 
-	limit, advice := 1, "For all, run `"+suggest.Command("job logs", x.Namespace, x.JobID)+"`"
+	limit, advice := 1, "For all, run `"+wording.Command("job logs", x.Namespace, x.JobID)+"`"
 	if o.allReplicas {
 		limit, advice = maxReplicas, "For others, pass a task or an allocation"
 	}
@@ -63,7 +62,7 @@ func (o *LogOptions) selectAllocs(
 		return allocs, nil
 	}
 	for _, x := range allocs {
-		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s:\n", humanize.ShortID(x.ID, o.verbose), x.Name, x.NodeName)
+		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s:\n", cli.ShortID(x.ID, o.verbose), x.Name, x.NodeName)
 	}
 	return allocs, nil
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
 
@@ -25,7 +25,7 @@ func WriteExplanation(w io.Writer, e *state.Explanation) error {
 
 func writeGroupExplanation(w io.Writer, g state.GroupExplanation) error {
 	placed := max(0, min(g.Placed, g.Wanted-g.Unplaced-g.Complete)) // g.Placed includes those being replaced
-	fmt.Fprintf(w, "Group %q: %d of %s placed", g.TaskGroup, placed+g.Complete, humanize.Plural(g.Wanted, "allocation"))
+	fmt.Fprintf(w, "Group %q: %d of %s placed", g.TaskGroup, placed+g.Complete, cli.Plural(g.Wanted, "allocation"))
 	if g.Complete > 0 {
 		fmt.Fprintf(w, " (%d complete)", g.Complete)
 	}
@@ -35,7 +35,7 @@ func writeGroupExplanation(w io.Writer, g state.GroupExplanation) error {
 
 	switch {
 	case g.Unplaced == 0:
-		fmt.Fprintf(w, "; %d of %s could run another\n", g.NodesFeasible, humanize.Plural(g.NodesEvaluated, "node"))
+		fmt.Fprintf(w, "; %d of %s could run another\n", g.NodesFeasible, cli.Plural(g.NodesEvaluated, "node"))
 	case g.NodesEvaluated == 0:
 		_, err := fmt.Fprintf(w, ", %d cannot be placed: the cluster has no nodes\n  Start an agent with --client or "+
 			"client { enabled = true }, then check `drover node status`.\n",
@@ -43,13 +43,13 @@ func writeGroupExplanation(w io.Writer, g state.GroupExplanation) error {
 		return err
 	default:
 		fmt.Fprintf(w, ", %d cannot be placed: %d of %s could run another\n",
-			g.Unplaced, g.NodesFeasible, humanize.Plural(g.NodesEvaluated, "node"))
+			g.Unplaced, g.NodesFeasible, cli.Plural(g.NodesEvaluated, "node"))
 	}
 	writeWaiting(w, g)
 	WritePreempted(w, g)
 	WriteReasons(w, g.Reasons)
 	if m := g.NearestMiss; m != nil && g.Unplaced > 0 {
-		fmt.Fprintf(w, "  Closest fit: %s (%s)\n", m.NodeName, humanize.ShortID(m.NodeID, false))
+		fmt.Fprintf(w, "  Closest fit: %s (%s)\n", m.NodeName, cli.ShortID(m.NodeID, false))
 		for _, f := range m.Failed {
 			fmt.Fprintf(w, "    %s\n", f)
 		}
@@ -70,17 +70,17 @@ func writeWaiting(w io.Writer, g state.GroupExplanation) {
 	}
 	if g.Delayed > 0 {
 		fmt.Fprintf(w, "  %s failed; the reschedule policy delays the next attempt until %s\n",
-			humanize.Plural(g.Delayed, "allocation"), humanize.Time(g.RetryAt))
+			cli.Plural(g.Delayed, "allocation"), cli.Time(g.RetryAt))
 	}
 	if g.GivenUp > 0 {
 		fmt.Fprintf(w, "  %s failed, and the reschedule policy allows no more attempts\n",
-			humanize.Plural(g.GivenUp, "allocation"))
+			cli.Plural(g.GivenUp, "allocation"))
 	}
 	if g.RetryCommand != "" {
 		fmt.Fprintf(w, "  to retry now, run `%s`\n", g.RetryCommand)
 	}
 	if g.Awaiting > 0 {
-		fmt.Fprintf(w, "  %s will be placed after the previous allocation has stopped\n", humanize.Plural(g.Awaiting,
+		fmt.Fprintf(w, "  %s will be placed after the previous allocation has stopped\n", cli.Plural(g.Awaiting,
 			"allocation"))
 	}
 }
@@ -96,21 +96,21 @@ func WritePreempted(w io.Writer, g state.GroupExplanation) {
 func WriteReasons(w io.Writer, reasons []state.Reason) {
 	width := 0
 	for _, r := range reasons {
-		width = max(width, len(humanize.Plural(r.Nodes, "node")))
+		width = max(width, len(cli.Plural(r.Nodes, "node")))
 	}
 	for _, r := range reasons {
 		detail := r.Detail
 		if !strings.HasPrefix(detail, r.Filter+" ") {
 			detail = r.Filter + ": " + detail
 		}
-		fmt.Fprintf(w, "  %*s  %s\n", width, humanize.Plural(r.Nodes, "node"), detail)
+		fmt.Fprintf(w, "  %*s  %s\n", width, cli.Plural(r.Nodes, "node"), detail)
 	}
 }
 
 // WriteSuggestions prints the scheduler's suggestions for making a placement possible.
 func WriteSuggestions(w io.Writer, all []state.Suggestion) {
 	for _, s := range all {
-		fmt.Fprintf(w, "  try: %s (it would then fit on %s)\n", s.Change, humanize.Plural(s.Nodes, "node"))
+		fmt.Fprintf(w, "  try: %s (it would then fit on %s)\n", s.Change, cli.Plural(s.Nodes, "node"))
 	}
 }
 
@@ -118,8 +118,8 @@ func WriteSuggestions(w io.Writer, all []state.Suggestion) {
 func writePreference(w io.Writer, x state.Wish) error {
 	if x.Kind == state.WishAffinity {
 		_, err := fmt.Fprintf(w, "  affinity %q, weight %d: %s on %s\n",
-			x.Text, x.Weight, humanize.Plural(x.Copies, "allocation"),
-			humanize.Plural(x.Nodes, "matching node"))
+			x.Text, x.Weight, cli.Plural(x.Copies, "allocation"),
+			cli.Plural(x.Nodes, "matching node"))
 		return err
 	}
 	fmt.Fprintf(w, "  spread over %s, weight %d:\n", x.Text, x.Weight)
@@ -128,12 +128,12 @@ func writePreference(w io.Writer, x state.Wish) error {
 		if v.Value == "" {
 			name = "nodes without the attribute"
 		}
-		fmt.Fprintf(w, "    %s: %s on %s, target %.4g\n", name, humanize.Plural(v.Copies, "allocation"),
-			humanize.Plural(v.Nodes, "node"),
+		fmt.Fprintf(w, "    %s: %s on %s, target %.4g\n", name, cli.Plural(v.Copies, "allocation"),
+			cli.Plural(v.Nodes, "node"),
 			v.Wanted)
 	}
 	if x.More > 0 {
-		fmt.Fprintf(w, "    and %s more\n", humanize.Plural(x.More, "value"))
+		fmt.Fprintf(w, "    and %s more\n", cli.Plural(x.More, "value"))
 	}
 	return nil
 }

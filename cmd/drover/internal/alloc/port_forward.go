@@ -13,8 +13,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -75,11 +74,11 @@ func forward(ctx context.Context, a *cli.App, c *api.Client, x api.AllocListItem
 		l, err := lc.Listen(ctx, "tcp", net.JoinHostPort(bind, local))
 		if err != nil {
 			return fmt.Errorf("listen: %w\n  Choose another local port: %s", err,
-				suggest.Command("alloc port-forward", x.Namespace, humanize.ShortID(x.ID, false), "0:"+port))
+				wording.Command("alloc port-forward", x.Namespace, cli.ShortID(x.ID, false), "0:"+port))
 		}
 		all = append(all, forwardedPort{l, port})
 		fmt.Fprintf(a.Out, "Forwarding %s to port %q of %s (%s) on %s\n",
-			l.Addr(), port, humanize.ShortID(x.ID, false), x.Name, x.NodeName)
+			l.Addr(), port, cli.ShortID(x.ID, false), x.Name, x.NodeName)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

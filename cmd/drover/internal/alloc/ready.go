@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -71,11 +70,11 @@ func writeAllocSection(w io.Writer, title string, allocs []api.AllocListItem, de
 	slices.SortStableFunc(allocs, func(a, b api.AllocListItem) int { return strings.Compare(a.Name, b.Name) })
 	fmt.Fprintf(w, "\n%s\n", title)
 	for _, x := range allocs[:min(len(allocs), MaxReasons)] {
-		fmt.Fprintf(w, "  %s (%s) on %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName,
+		fmt.Fprintf(w, "  %s (%s) on %s: %s\n", x.Name, cli.ShortID(x.ID, false), x.NodeName,
 			cli.OneLine(describe(x)))
 	}
 	if omitted := len(allocs) - MaxReasons; omitted > 0 {
-		fmt.Fprintf(w, "  and %s\n", humanize.Plural(omitted, "other allocation"))
+		fmt.Fprintf(w, "  and %s\n", cli.Plural(omitted, "other allocation"))
 	}
 }
 

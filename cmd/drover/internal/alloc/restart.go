@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -42,7 +41,7 @@ variables. A failed allocation of a service or system job is replaced instead.`,
 			if _, err := c.RestartAllocation(ctx, x.ID, task, w); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Restarted allocation %s (%s).\n", humanize.ShortID(x.ID, verbose), x.Name)
+			fmt.Fprintf(a.Out, "Restarted allocation %s (%s).\n", cli.ShortID(x.ID, verbose), x.Name)
 			return nil
 		}),
 		ValidArgsFunction: a.CompleteAllocs,
@@ -63,6 +62,6 @@ func replaceFailed(ctx context.Context, a *cli.App, c *api.Client, x api.AllocLi
 	}
 
 	fmt.Fprintf(a.Out, "Allocation %s (%s) has failed; a replacement will be scheduled now.\n",
-		humanize.ShortID(x.ID, verbose), x.Name)
+		cli.ShortID(x.ID, verbose), x.Name)
 	return nil
 }

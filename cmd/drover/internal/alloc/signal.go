@@ -8,8 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 func newAllocSignal(a *cli.App) *cobra.Command {
@@ -27,7 +26,7 @@ allocation, use "drover alloc stop".`,
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if sig == "" {
 				return fmt.Errorf("missing signal; specify one with -s, such as: %s",
-					suggest.Command("alloc signal -s SIGHUP", a.Namespace, args[0]))
+					wording.Command("alloc signal -s SIGHUP", a.Namespace, args[0]))
 			}
 			if len(args) == 2 {
 				task = args[1]
@@ -40,7 +39,7 @@ allocation, use "drover alloc stop".`,
 				api.WriteOptions{Namespace: x.Namespace}); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Sent %s to allocation %s (%s).\n", sig, humanize.ShortID(x.ID, verbose), x.Name)
+			fmt.Fprintf(a.Out, "Sent %s to allocation %s (%s).\n", sig, cli.ShortID(x.ID, verbose), x.Name)
 			return nil
 		}),
 		ValidArgsFunction: a.CompleteTasks,

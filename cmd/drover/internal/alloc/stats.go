@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newAllocStats(a *cli.App) *cobra.Command {
@@ -60,7 +59,7 @@ func showAllocStats(ctx context.Context, a *cli.App, s cli.Output, since cli.Sin
 			return writeUsageHistory(w, stats.History)
 		}
 		if len(stats.Tasks) == 0 {
-			_, err := fmt.Fprintf(w, "Allocation %s has no running tasks.\n", humanize.ShortID(x.ID, false))
+			_, err := fmt.Fprintf(w, "Allocation %s has no running tasks.\n", cli.ShortID(x.ID, false))
 			return err
 		}
 		var rows [][]string
@@ -79,14 +78,14 @@ func writeDisk(w io.Writer, d *api.DiskStats) error {
 	if d == nil {
 		return nil
 	}
-	text := humanize.Bytes(d.Directory + d.WritableLayers)
+	text := cli.Bytes(d.Directory + d.WritableLayers)
 	if d.Limit > 0 {
-		text += " of " + humanize.Bytes(d.Limit)
+		text += " of " + cli.Bytes(d.Limit)
 	} else {
 		text += ", no limit"
 	}
 	if d.WritableLayers > 0 {
-		text += fmt.Sprintf(" (writable layers: %s)", humanize.Bytes(d.WritableLayers))
+		text += fmt.Sprintf(" (writable layers: %s)", cli.Bytes(d.WritableLayers))
 	}
 	_, err := fmt.Fprintf(w, "Ephemeral disk: %s\n", text)
 	return err
@@ -96,7 +95,7 @@ func writeDisk(w io.Writer, d *api.DiskStats) error {
 func usageCells(u api.ResourceUsage) []string {
 	limit := "-"
 	if u.MemoryStats.Limit > 0 {
-		limit = humanize.Bytes(u.MemoryStats.Limit)
+		limit = cli.Bytes(u.MemoryStats.Limit)
 	}
 	throttled := "-"
 	if u.CpuStats.ThrottledPeriods > 0 {
@@ -105,8 +104,8 @@ func usageCells(u api.ResourceUsage) []string {
 	}
 	return []string{
 		FormatCPU(u.CpuStats), time.Duration(u.CpuStats.TotalNanos).Round(10 * time.Millisecond).String(),
-		humanize.Bytes(u.MemoryStats.Usage), limit,
-		humanize.Bytes(u.MemoryStats.Cache), strconv.FormatUint(u.Processes, 10), throttled,
+		cli.Bytes(u.MemoryStats.Usage), limit,
+		cli.Bytes(u.MemoryStats.Cache), strconv.FormatUint(u.Processes, 10), throttled,
 	}
 }
 

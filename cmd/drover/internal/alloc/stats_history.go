@@ -6,7 +6,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // historyRows is the maximum number of rows per task in the usage history, chosen to fit on one screen.
@@ -49,8 +48,8 @@ func historyCells(h *api.UsageHistory, points []api.UsagePoint) []string {
 		return FormatCPU(api.CPUStats{Percent: percent, TotalTicks: percent / 100 * float64(h.MHz)})
 	}
 	return []string{
-		humanize.Time(points[0].Time * 1e9), formatCPU(cpu / n), formatCPU(peakCPU), humanize.Bytes(memory / n << 10),
-		humanize.Bytes(peakMemory << 10),
-		humanize.Bytes(net/n) + "/s", humanize.Bytes(disk/n) + "/s",
+		cli.Time(points[0].Time * 1e9), formatCPU(cpu / n), formatCPU(peakCPU), cli.Bytes(memory / n << 10),
+		cli.Bytes(peakMemory << 10),
+		cli.Bytes(net/n) + "/s", cli.Bytes(disk/n) + "/s",
 	}
 }

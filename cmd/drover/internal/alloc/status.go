@@ -15,9 +15,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
-	"github.com/drover-io/drover/internal/task/cpulist"
+	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -92,23 +91,23 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 
 func allocFields(x *api.AllocView, o StatusOptions) []string {
 	pairs := []string{
-		"ID", humanize.ShortID(x.ID, o.verbose), "Name", x.Name,
-		"Node ID", humanize.ShortID(x.NodeID, o.verbose), "Node Name", x.NodeName,
+		"ID", cli.ShortID(x.ID, o.verbose), "Name", x.Name,
+		"Node ID", cli.ShortID(x.NodeID, o.verbose), "Node Name", x.NodeName,
 		"Job ID", x.JobID, "Job Version", strconv.FormatUint(x.JobVersion, 10),
 		"Client Status", x.ClientStatus,
-		"Client Description", humanize.OrDash(SimplifyCheckNames(x.ClientDescription)),
+		"Client Description", cli.OrDash(SimplifyCheckNames(x.ClientDescription)),
 		"Desired Status", x.DesiredStatus,
-		"Desired Description", humanize.OrDash(SimplifyCheckNames(x.DesiredDescription)),
+		"Desired Description", cli.OrDash(SimplifyCheckNames(x.DesiredDescription)),
 		"Resources", FormatResources(&x.Resources),
-		"Created", humanize.Time(x.CreateTime), "Modified", humanize.Time(x.ModifyTime),
+		"Created", cli.Time(x.CreateTime), "Modified", cli.Time(x.ModifyTime),
 	}
 	pairs = append(pairs, readinessFields(x)...)
 	if x.Resizing() && x.IsToRun() {
 		pairs = append(pairs, "Resizing", cmp.Or(x.ResizeError(), "in progress"))
 	}
 	for _, optional := range [][2]string{{"Address", x.Address},
-		{"Replaces", humanize.ShortID(x.PreviousAllocation, o.verbose)},
-		{"Replaced By", humanize.ShortID(x.NextAllocation, o.verbose)}} {
+		{"Replaces", cli.ShortID(x.PreviousAllocation, o.verbose)},
+		{"Replaced By", cli.ShortID(x.NextAllocation, o.verbose)}} {
 		if optional[1] != "" {
 			pairs = append(pairs, optional[:]...)
 		}
@@ -117,7 +116,7 @@ func allocFields(x *api.AllocView, o StatusOptions) []string {
 		pairs = append(pairs, "Preempted", FormatIDs(p.PreemptedAllocations, o.verbose))
 	}
 	if by := x.PreemptedFor(); by != "" {
-		pairs = append(pairs, "Preempted By", humanize.ShortID(by, o.verbose))
+		pairs = append(pairs, "Preempted By", cli.ShortID(by, o.verbose))
 	}
 	return pairs
 }
@@ -161,7 +160,7 @@ func writeAlloc(w io.Writer, x *api.AllocView, o StatusOptions) error {
 	}
 	if x.ClientStatus == state.ClientFailed {
 		_, err := fmt.Fprintf(w, "\nLogs: %s\n",
-			suggest.Command("alloc logs --stderr", x.Namespace, humanize.ShortID(x.ID, false)))
+			wording.Command("alloc logs --stderr", x.Namespace, cli.ShortID(x.ID, false)))
 		return err
 	}
 	return nil
@@ -171,7 +170,7 @@ func writeAlloc(w io.Writer, x *api.AllocView, o StatusOptions) error {
 func FormatIDs(ids []string, verbose bool) string {
 	var out []string
 	for _, id := range ids {
-		out = append(out, humanize.ShortID(id, verbose))
+		out = append(out, cli.ShortID(id, verbose))
 	}
 	return strings.Join(out, ", ")
 }
@@ -239,14 +238,14 @@ func writeTask(w io.Writer, name string, spec *state.Task, t state.TaskState) er
 		status += " (failed)"
 	}
 	if t.Restarts > 0 {
-		status += ", restarted " + humanize.Plural(t.Restarts, "time")
+		status += ", restarted " + cli.Plural(t.Restarts, "time")
 	}
 	fmt.Fprintf(w, "\nTask %q%s is %s\n", name, hook, status)
 	var rows [][]string
 	deduper := MessageDeduper{}
 	for i := len(t.Events) - 1; i >= 0; i-- {
 		e := t.Events[i]
-		rows = append(rows, []string{humanize.Time(e.Time), e.Type, deduper.Event(e)})
+		rows = append(rows, []string{cli.Time(e.Time), e.Type, deduper.Event(e)})
 	}
 	return cli.WriteTable(w, "Time|Type|Description", rows)
 }
@@ -271,7 +270,7 @@ func FormatResources(r *state.AllocResources) string {
 	}
 	text += fmt.Sprintf(", %d MiB disk", r.DiskMB)
 	if len(r.Cores) > 0 {
-		text += ", cores " + cpulist.Format(r.Cores)
+		text += ", cores " + values.FormatCPUList(r.Cores)
 	}
 	for i := range r.Devices {
 		text += ", " + r.Devices[i].ID() + " " + strings.Join(r.Devices[i].IDs, " ")

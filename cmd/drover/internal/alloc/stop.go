@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -33,11 +32,11 @@ func newAllocStop(a *cli.App) *cobra.Command {
 				return err
 			}
 			if x.DesiredStatus != state.DesiredRun {
-				fmt.Fprintf(a.Out, "Allocation %s (%s) is already stopping.\n", humanize.ShortID(x.ID, verbose), x.Name)
+				fmt.Fprintf(a.Out, "Allocation %s (%s) is already stopping.\n", cli.ShortID(x.ID, verbose), x.Name)
 				return nil
 			}
 			fmt.Fprintf(a.Out, "Stopping allocation %s (%s); a replacement will be scheduled.\n",
-				humanize.ShortID(x.ID, verbose), x.Name)
+				cli.ShortID(x.ID, verbose), x.Name)
 			return nil
 		}),
 		ValidArgsFunction: a.CompleteAllocs,

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -57,9 +56,9 @@ func ShowWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) err
 
 func writeAllocWhy(w io.Writer, e *state.AllocExplanation) error {
 	if err := cli.WriteKeyValues(w,
-		"ID", humanize.ShortID(e.AllocID, false), "Name", e.Name, "Job ID", e.JobID,
-		"Job Version", strconv.FormatUint(e.JobVersion, 10), "Node ID", humanize.ShortID(e.Chosen.NodeID, false),
-		"Node Name", e.Chosen.NodeName, "Placed", humanize.Time(e.PlacedAt), "Algorithm", humanize.OrDash(e.Algorithm),
+		"ID", cli.ShortID(e.AllocID, false), "Name", e.Name, "Job ID", e.JobID,
+		"Job Version", strconv.FormatUint(e.JobVersion, 10), "Node ID", cli.ShortID(e.Chosen.NodeID, false),
+		"Node Name", e.Chosen.NodeName, "Placed", cli.Time(e.PlacedAt), "Algorithm", cli.OrDash(e.Algorithm),
 	); err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newCreate(a *cli.App) *cobra.Command {
@@ -58,7 +57,7 @@ func printCreated(w io.Writer, b *api.Backup) error {
 		if v.Snapshot == "" {
 			fmt.Fprintln(w, "  The backup has none of its data.")
 		} else {
-			fmt.Fprintf(w, "  The backup has its data of %s.\n", humanize.Time(v.Time))
+			fmt.Fprintf(w, "  The backup has its data of %s.\n", cli.Time(v.Time))
 		}
 	}
 
@@ -70,7 +69,7 @@ func printCreated(w io.Writer, b *api.Backup) error {
 	}
 
 	_, err := fmt.Fprintf(w, "Backup %s is %s. It saved the state, %s and %s in %s.\n", b.ID, completeness(*b),
-		humanize.Plural(volumes, "volume"), humanize.Plural(images, "image"), duration(*b))
+		cli.Plural(volumes, "volume"), cli.Plural(images, "image"), duration(*b))
 	return err
 }
 
@@ -137,10 +136,10 @@ could not be compared.`,
 
 func printVerification(w io.Writer, v *api.BackupVerification) error {
 	if c := v.Comparison; c != nil && c.Equal > 0 {
-		fmt.Fprintf(w, "Backup %s equals its snapshot for %s.\n", c.Backup, humanize.Plural(c.Equal, "pool volume"))
+		fmt.Fprintf(w, "Backup %s equals its snapshot for %s.\n", c.Backup, cli.Plural(c.Equal, "pool volume"))
 	}
 	if c := v.Comparison; c != nil && c.Live > 0 {
-		fmt.Fprintf(w, "Not compared: %s without a snapshot.\n", humanize.Plural(c.Live, "volume"))
+		fmt.Fprintf(w, "Not compared: %s without a snapshot.\n", cli.Plural(c.Live, "volume"))
 	}
 
 	summary := "Verified all backups."

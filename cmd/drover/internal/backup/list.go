@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newList(a *cli.App) *cobra.Command {
@@ -56,9 +55,9 @@ func listColumns() []cli.Column[api.Backup] {
 		{Header: "Status", Cell: listedStatus},
 		{Header: "Volumes", Cell: func(b api.Backup) string { return strconv.Itoa(len(b.Volumes)) }},
 		{Header: "Images", DropOrder: 2, Cell: func(b api.Backup) string { return strconv.Itoa(len(b.Images)) }},
-		{Header: "Size", Cell: func(b api.Backup) string { return humanize.Bytes(b.Bytes) }},
-		{Header: "Uploaded", DropOrder: 1, Cell: func(b api.Backup) string { return humanize.Bytes(b.Uploaded) }},
+		{Header: "Size", Cell: func(b api.Backup) string { return cli.Bytes(b.Bytes) }},
+		{Header: "Uploaded", DropOrder: 1, Cell: func(b api.Backup) string { return cli.Bytes(b.Uploaded) }},
 		{Header: "Duration", Wide: true, Cell: duration},
-		{Header: "Manual", Wide: true, Cell: func(b api.Backup) string { return humanize.YesNo(b.Manual) }},
+		{Header: "Manual", Wide: true, Cell: func(b api.Backup) string { return cli.YesNo(b.Manual) }},
 	}
 }

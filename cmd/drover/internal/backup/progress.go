@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // logInterval is the time between progress lines if standard error is not a terminal.
@@ -66,7 +65,7 @@ func progressText(p api.BackupProgress) string {
 		text += fmt.Sprintf(", %d of %d %s done", p.Done, p.Total, unit)
 	}
 	if p.TotalBytes > 0 {
-		text += fmt.Sprintf(", %s of %s", humanize.Bytes(p.Bytes), humanize.Bytes(max(p.Bytes, p.TotalBytes)))
+		text += fmt.Sprintf(", %s of %s", cli.Bytes(p.Bytes), cli.Bytes(max(p.Bytes, p.TotalBytes)))
 	}
 	return text
 }

@@ -13,9 +13,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 const (
@@ -189,7 +188,7 @@ func (r *restore) removeLostNodes(ctx context.Context, c *api.Client) error {
 		fmt.Fprintln(r.app.Err, "No machine returns to a passive cluster. If one has survived a real loss, restore "+
 			"the cluster again,\nand run `drover backup resume` before this command.")
 	}
-	return r.print(lost, "Removed "+humanize.Names(lost.Names)+". `drover backup status` shows the restores.")
+	return r.print(lost, "Removed "+cli.JoinNames(lost.Names)+". `drover backup status` shows the restores.")
 }
 
 // wait returns the restore once it is complete. It tolerates an election, and a failure that a retry overcomes.
@@ -242,7 +241,7 @@ func restoreError(r *api.BackupRestore) error {
 	}
 
 	next := fmt.Sprintf("the leader keeps trying, and jobs wait for the volume; to give up, run `%s --volume %s`",
-		suggest.Command("backup restore --cancel", r.Namespace), suggest.Quote(r.Name))
+		wording.Command("backup restore --cancel", r.Namespace), wording.ShellQuote(r.Name))
 	return api.NewError(api.CodeConflict, next, "cannot restore volume %s: %s", r.Name, r.Error)
 }
 
@@ -251,7 +250,7 @@ func restoreText(r *api.BackupRestore) string {
 	if r.Name != r.Source {
 		text += " as " + r.Name
 	}
-	return fmt.Sprintf("%s from backup %s, with its data of %s", text, r.Backup, humanize.Time(r.Time))
+	return fmt.Sprintf("%s from backup %s, with its data of %s", text, r.Backup, cli.Time(r.Time))
 }
 
 func previousText(r *api.BackupRestore) string {
@@ -263,7 +262,7 @@ func previousText(r *api.BackupRestore) string {
 			r.Previous, r.Node)
 	}
 	return "\nTo get its previous contents back, run " +
-		suggest.Inline("volume restore", r.Namespace, r.Name, r.Previous) + "."
+		wording.InlineCommand("volume restore", r.Namespace, r.Name, r.Previous) + "."
 }
 
 func restoreProgress(r *api.BackupRestore) string {
@@ -276,7 +275,7 @@ func restoreProgress(r *api.BackupRestore) string {
 	case api.RestorePending:
 		return "waiting for a node with space"
 	case api.RestoreRunning:
-		text := fmt.Sprintf("restoring, %s of %s", humanize.Bytes(r.Copied), humanize.Bytes(r.Bytes))
+		text := fmt.Sprintf("restoring, %s of %s", cli.Bytes(r.Copied), cli.Bytes(r.Bytes))
 		if r.Error != "" {
 			text += ", after a failed attempt"
 		}
@@ -292,7 +291,7 @@ func printRestores(w io.Writer, restores []api.BackupRestore) error {
 
 	var rows [][]string
 	for _, r := range restores {
-		rows = append(rows, []string{r.Name, r.Namespace, r.Backup, humanize.OrDash(r.Node), restoreProgress(&r)})
+		rows = append(rows, []string{r.Name, r.Namespace, r.Backup, cli.OrDash(r.Node), restoreProgress(&r)})
 	}
 
 	fmt.Fprintln(w, "\nRestores")

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -23,7 +23,7 @@ func (r *restore) restoreJob(ctx context.Context, c *api.Client) error {
 	j := stored.Job
 	if !j.Stop {
 		return fmt.Errorf("nothing was restored because job %q is not stopped\n  Run %s first", j.ID,
-			suggest.Inline("job stop", j.Namespace, j.ID))
+			wording.InlineCommand("job stop", j.Namespace, j.ID))
 	}
 
 	backups, _, err := c.Backups(ctx, api.QueryOptions{Namespace: j.Namespace})
@@ -63,7 +63,7 @@ func (r *restore) restoreJob(ctx context.Context, c *api.Client) error {
 
 	return r.out.Print(r.app.Out, done, func(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "%s\nTo start the job, run %s.\n", describeRestored(done),
-			suggest.Inline("job start", j.Namespace, j.ID))
+			wording.InlineCommand("job start", j.Namespace, j.ID))
 		return err
 	})
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/errs"
 )
 
@@ -85,7 +84,7 @@ func settingsFields(s *api.BackupSettings) []string {
 		fields = append(fields, "Bucket Region", s.Region)
 	}
 	if s.UploadLimit > 0 {
-		fields = append(fields, "Upload Limit", humanize.Bytes(s.UploadLimit)+"/s")
+		fields = append(fields, "Upload Limit", cli.Bytes(s.UploadLimit)+"/s")
 	}
 	return fields
 }
@@ -106,7 +105,7 @@ func statusFields(status *api.BackupStatus, now time.Time) []string {
 	case status.Paused:
 		fields = append(fields, "Next Backup", "paused")
 	case status.Next != 0:
-		fields = append(fields, "Next Backup", humanize.Time(status.Next))
+		fields = append(fields, "Next Backup", cli.Time(status.Next))
 	}
 
 	if v := status.Verification; v != nil {
@@ -122,7 +121,7 @@ func ago(at int64, now time.Time) string {
 	if at == 0 {
 		return "never"
 	}
-	return humanize.Ago(at, now)
+	return cli.Ago(at, now)
 }
 
 func verified(at int64, failed bool, now time.Time) string {
@@ -144,9 +143,9 @@ func printVolumes(w io.Writer, volumes []api.BackupVolumeStatus, now time.Time) 
 	for _, v := range volumes {
 		size, verification := "-", "-"
 		if v.Time != 0 {
-			size, verification = humanize.Bytes(v.Bytes), verified(v.VerifiedAt, v.VerifyError != "", now)
+			size, verification = cli.Bytes(v.Bytes), verified(v.VerifiedAt, v.VerifyError != "", now)
 		}
-		rows = append(rows, []string{v.Name, v.Namespace, v.Type, humanize.OrDash(v.Node),
+		rows = append(rows, []string{v.Name, v.Namespace, v.Type, cli.OrDash(v.Node),
 			strings.ReplaceAll(v.Coverage, "-", " "), ago(v.Time, now), size, verification})
 	}
 
@@ -160,7 +159,7 @@ func notes(status *api.BackupStatus) (lines []string) {
 		lines = append(lines, pausedNote)
 	}
 	if status.Error != "" {
-		lines = append(lines, humanize.UpperFirst(cli.OneLine(status.Error)))
+		lines = append(lines, cli.UpperFirst(cli.OneLine(status.Error)))
 	}
 
 	for _, v := range status.Volumes {

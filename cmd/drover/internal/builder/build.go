@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
-	"github.com/drover-io/drover/internal/convert/buildinfo"
-	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,8 +26,8 @@ type Build struct {
 	Tasks  []Task // that run the image
 	Digest string // set by Run
 
-	Record buildinfo.Record // set by Run
-	Built  func() error     // if set, Run calls it before it delivers any image
+	Record origin.Build // set by Run
+	Built  func() error // if set, Run calls it before it delivers any image
 
 	arches, ids []string // in the same order
 	generated   bool     // Run has chosen Image

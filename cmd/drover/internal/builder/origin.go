@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/drover-io/drover/internal/convert/buildinfo"
+	"github.com/drover-io/drover/jobspecs/origin"
 )
 
 // remoteName matches the owner and the name at the end of a repository's URL, whose credentials and host can vary. A
@@ -19,7 +19,7 @@ var remoteName = regexp.MustCompile(
 	`^(?:(?:https?|ssh|git)://[^/]+/|[^/:]{2,}:/?)(?:[^/]+/)*?([^/]+/)?([^/]+?)(?:\.git)?/?$`)
 
 // Origin describes the build's directory as it is now. It works without Git, but then knows less.
-func (b *Build) Origin(ctx context.Context) (r buildinfo.Record) {
+func (b *Build) Origin(ctx context.Context) (r origin.Build) {
 	dir, err := filepath.EvalSymlinks(b.Context)
 	if err != nil { // such as a URL
 		return r

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/convert/buildinfo"
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/jobspecs/origin"
 )
 
 func TestRemoteName(t *testing.T) {
@@ -48,7 +48,7 @@ func TestOrigin(t *testing.T) {
 	if out, err := script.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	origin := func(path string) buildinfo.Record {
+	origin := func(path string) origin.Build {
 		var b Build
 		b.Context = filepath.Join(dir, path)
 		return b.Origin(t.Context())

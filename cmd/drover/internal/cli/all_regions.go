@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 const (
@@ -181,8 +180,8 @@ func (results RegionResults[T]) Finish(a *App) error {
 	if len(failed) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the command failed in %d of %s: %s", len(failed), humanize.Plural(len(results), "region"),
-		humanize.Names(failed))
+	return fmt.Errorf("the command failed in %d of %s: %s", len(failed), Plural(len(results), "region"),
+		JoinNames(failed))
 }
 
 // indented splits text into lines, and indents all but the first, so that none passes for another region's message.

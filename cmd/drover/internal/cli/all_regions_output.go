@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // printed is the result that a command printed in one region.
@@ -56,7 +54,7 @@ func keepList[T any](p *printed, w io.Writer, s Output, l List[T]) error {
 	columns := slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool { return c.Wide && !s.wide() })
 	for _, c := range columns {
 		p.columns = append(p.columns, Column[regionRow]{Header: c.Header, Title: c.Title, DropOrder: c.DropOrder,
-			Optional: c.Optional, Cell: func(r regionRow) string { return humanize.OrDash(r.cells[c.Header]) }})
+			Optional: c.Optional, Cell: func(r regionRow) string { return OrDash(r.cells[c.Header]) }})
 	}
 	for _, x := range l.Items {
 		cells := map[string]string{}
@@ -95,7 +93,7 @@ func printRegions(w io.Writer, cmd *cobra.Command, all RegionResults[*printed], 
 	case s.MachineReadable():
 		return printItems(w, s, results)
 	case !results[0].Value.isList:
-		return writeTextTable(w, humanize.UpperFirst(cmd.Name()), results)
+		return writeTextTable(w, UpperFirst(cmd.Name()), results)
 	}
 
 	l := List[regionRow]{Columns: []Column[regionRow]{

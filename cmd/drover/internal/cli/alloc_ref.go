@@ -6,7 +6,7 @@ import (
 	"sort"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -131,7 +131,7 @@ func newestAlloc(
 	}
 	if len(allocs) == 0 {
 		return api.AllocListItem{}, fmt.Errorf("job %q has no allocations; see `%s`", job.ID,
-			suggest.Command("job why", job.Namespace, job.ID))
+			wording.Command("job why", job.Namespace, job.ID))
 	}
 	sort.SliceStable(allocs, func(i, j int) bool {
 		_, hasI := allocs[i].TaskStates[task]

@@ -17,7 +17,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/jobspecs"
 )
 
@@ -56,7 +55,7 @@ type App struct {
 	Notify func(c chan<- os.Signal, signals ...os.Signal) // signal.Notify, for `agent`
 	Dial   clienttls.DialFunc                             // for tests; nil means TCP
 
-	Machine host.Machine // where services are installed
+	Machine Machine // where services are installed
 
 	AnnouncePrefix string // prefix of the names by which local agents are found, see Announce
 	SocketLink     string // path of a convenience link to the local agent's socket
@@ -65,18 +64,18 @@ type App struct {
 	AgentTimeout time.Duration // how long to wait for a local agent that is starting or slow
 
 	// These need the agent's packages, which this package must not import. The root command sets the functions.
-	CheckJob  jobspecs.Check            // validates the driver configuration of a job's tasks
-	StartHint func(host.Machine) string // how to start the machine's agent; "" if it has none
-	Inspector any                       // a daemon.Inspector in tests; nil means the real machine
-	Drivers   any                       // a map[string]runtime.Driver in tests; nil means the real drivers
+	CheckJob  jobspecs.Check       // validates the driver configuration of a job's tasks
+	StartHint func(Machine) string // how to start the machine's agent; "" if it has none
+	Inspector any                  // a daemon.Inspector in tests; nil means the real machine
+	Drivers   any                  // a map[string]runtime.Driver in tests; nil means the real drivers
 }
 
 // NewApp returns an App that uses the given streams and the environment of the process.
 func NewApp(in io.Reader, out, errOut io.Writer) *App {
-	return &App{In: in, Out: out, Err: errOut, Getenv: os.Getenv, Notify: signal.Notify, Machine: host.Local(),
+	return &App{In: in, Out: out, Err: errOut, Getenv: os.Getenv, Notify: signal.Notify, Machine: LocalMachine(),
 		AnnouncePrefix: "drover/agent/", FallbackURL: api.DefaultAddr, SocketLink: "/run/drover.sock",
 		AgentTimeout: DefaultAgentTimeout,
-		StartHint:    func(host.Machine) string { return "" }}
+		StartHint:    func(Machine) string { return "" }}
 }
 
 // Env returns the environment variable DROVER_<name>, falling back to NOMAD_<name>.

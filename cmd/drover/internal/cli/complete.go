@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // completionTimeout limits how long shell completion waits for an agent.
@@ -113,7 +112,7 @@ func (a *App) CompleteNamespaces(
 	return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
 		all, _, err := c.Namespaces(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
 		return Names(all, func(n api.NamespaceView) string {
-			return n.Name + "\t" + humanize.Plural(n.Jobs, "job")
+			return n.Name + "\t" + Plural(n.Jobs, "job")
 		}), err
 	})
 }

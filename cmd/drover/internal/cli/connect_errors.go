@@ -7,10 +7,9 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/network/ports"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/state"
 )
 
 // explainConnection formats a certificate error or a failure of all servers. It returns "" for other errors.
@@ -46,7 +45,7 @@ func missingPortHint(addr string) string {
 	if err != nil || u.Hostname() == "" || u.Port() != "" || u.Scheme != "http" && u.Scheme != "https" {
 		return ""
 	}
-	port := ports.HTTP
+	port := state.DefaultHTTPPort
 	return fmt.Sprintf("the address has no port, and agents use %d by default: try %s://%s:%d",
 		port, u.Scheme, u.Host, port)
 }
@@ -114,7 +113,7 @@ func (a *App) CurlTLSOptions() string {
 	}
 	switch from := a.Conn.CA.Source; {
 	case from == "--ca-cert":
-		return " --cacert " + humanize.ShellQuote(a.caCert)
+		return " --cacert " + ShellQuote(a.caCert)
 	case strings.HasSuffix(from, "_CACERT"):
 		return ` --cacert "$` + from + `"`
 	}

@@ -13,9 +13,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // SavedContext holds the saved settings for connecting to a cluster.
@@ -174,13 +173,13 @@ func (a *App) ContextNotFound(name string) error {
 		return err
 	}
 	next := "list contexts with `drover context list`"
-	switch near := nearest.Name(name, names); {
+	switch near := wording.Nearest(name, names); {
 	case len(names) == 0:
 		next = fmt.Sprintf("create it with `drover context set %s --address <URL>`", name)
 	case near != "":
 		next = "did you mean " + near + "?"
 	}
-	return fmt.Errorf("context %q does not exist\n  %s", name, humanize.UpperFirst(next))
+	return fmt.Errorf("context %q does not exist\n  %s", name, UpperFirst(next))
 }
 
 // WriteContext saves a context.

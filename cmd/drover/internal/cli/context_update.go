@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
-	"github.com/drover-io/drover/trust"
 )
 
 // lockTimeout limits the wait for another command that is modifying a context.

@@ -11,8 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // FormatError formats an error for the user, with a hint on how to resolve it.
@@ -29,7 +28,7 @@ func FormatError(a *App, err error) string {
 		text = strings.Replace(text, url, fmt.Sprintf("%s (%s)", url, a.Target.Source), 1)
 	}
 	if next := errorHint(a, e, err); next != "" {
-		text += "\n  " + humanize.UpperFirst(next)
+		text += "\n  " + UpperFirst(next)
 	}
 	return text
 }
@@ -86,12 +85,12 @@ func UnknownCommandError(cmd *cobra.Command, word string) error {
 	near := suggestions[word]
 	foreignHint := cmp.Or(ForeignCommands()[cmd.Name()+" "+word], ForeignCommands()[word])
 	if near == "" && foreignHint != "" {
-		return ExitError{fmt.Errorf("%s\n  %s", text, humanize.UpperFirst(foreignHint)), ExitUnknownCommand}
+		return ExitError{fmt.Errorf("%s\n  %s", text, UpperFirst(foreignHint)), ExitUnknownCommand}
 	}
 	matches := commandsNamed(cmd, word)
 	if near == "" && len(matches) > 0 {
 		text += fmt.Sprintf("; did you mean %s?", strings.Join(matches, " or "))
-	} else if near = cmp.Or(near, nearest.Name(word, names)); near != "" {
+	} else if near = cmp.Or(near, wording.Nearest(word, names)); near != "" {
 		text += fmt.Sprintf("; did you mean `%s %s`?", cmd.CommandPath(), near)
 	}
 
@@ -132,7 +131,7 @@ func FlagError(cmd *cobra.Command, err error) error {
 	if unknown.GetSpecifiedShortnames() != "" {
 		text = fmt.Sprintf("`%s` has no flag -%s", cmd.CommandPath(), name)
 	}
-	if near := nearest.Name(name, names); near != "" {
+	if near := wording.Nearest(name, names); near != "" {
 		text += fmt.Sprintf("; did you mean --%s?", near)
 	}
 	return fmt.Errorf("%s\n  See `%s --help`", text, cmd.CommandPath())
@@ -150,7 +149,7 @@ func RangeArgs(minArgs, maxArgs int) cobra.PositionalArgs {
 				cmd.CommandPath(), args[0], cmd.CommandPath())
 		case len(args) > maxArgs:
 			return fmt.Errorf("`%s` takes at most %s, got extra argument %q\n  See `%s --help`",
-				cmd.CommandPath(), humanize.Plural(maxArgs, "argument"), args[maxArgs], cmd.CommandPath())
+				cmd.CommandPath(), Plural(maxArgs, "argument"), args[maxArgs], cmd.CommandPath())
 		case len(args) > 0 && args[0] == "": // an empty prefix would match everything
 			return fmt.Errorf("the first argument is empty; is a shell variable unset?\n  See `%s --help`",
 				cmd.CommandPath())

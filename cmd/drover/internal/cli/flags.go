@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // NormalizeArgs rewrites -long, which users of HashiCorp tools type, to --long. Short flags (-f, -n20, -vf), flag
@@ -136,7 +136,7 @@ func (f *commandFlags) isLong(name string) bool {
 	}
 	var names []string
 	f.set.VisitAll(func(x *pflag.Flag) { names = append(names, x.Name) })
-	return len(name) > 3 && nearest.Name(name, names) != "" // -tial is a typo of --tail, not -t with the value "ial"
+	return len(name) > 3 && wording.Nearest(name, names) != "" // -tial is a typo of --tail, not -t with the value "ial"
 }
 
 // resolveAlias rewrites a single-dash -json to JSONInputFlag on commands that have that flag.

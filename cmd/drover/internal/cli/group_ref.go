@@ -7,13 +7,12 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // rejectGroupName returns an error if a short prefix of an allocation's ID is also the name of a group, such as "db".
 // The allocation may belong to any job. It considers only the first 1,000 jobs.
 func rejectGroupName(ctx context.Context, c *api.Client, word string, x api.AllocListItem, q api.QueryOptions) error {
-	shortID := humanize.ShortID(x.ID, false)
+	shortID := ShortID(x.ID, false)
 	if len(word) >= len(shortID) || word < "a" { // names start with a letter
 		return nil
 	}

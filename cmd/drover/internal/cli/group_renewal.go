@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 const (
@@ -95,7 +94,7 @@ func (a *App) renewContext(ctx context.Context, c SavedContext) (warning string)
 		advice = "" // another attempt cannot help
 	}
 	return fmt.Sprintf("Warning: your login to region %s was not renewed (%s)%s.\n", c.Region,
-		OneLine(humanize.BriefError(err)), advice)
+		OneLine(BriefError(err)), advice)
 }
 
 // renewOnce renews the token with a client that it closes afterwards.

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
 
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/hcltext"
 )
 
@@ -32,7 +31,7 @@ func DiagnosticsError(diags hcl.Diagnostics) error {
 		if d.Subject != nil {
 			at = fmt.Sprintf("%s:%d:%d: ", d.Subject.Filename, d.Subject.Start.Line, d.Subject.Start.Column)
 		}
-		lines = append(lines, strings.TrimSuffix(at+humanize.LowerFirst(d.Summary)+": "+d.Detail, ": "))
+		lines = append(lines, strings.TrimSuffix(at+LowerFirst(d.Summary)+": "+d.Detail, ": "))
 	}
 	return errors.New(strings.Join(lines, "\n"))
 }

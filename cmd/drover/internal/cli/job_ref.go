@@ -12,9 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/nearest"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // ResolveJobForWrite finds the job that a command modifies. Unlike read commands it does not accept a prefix, which
@@ -85,7 +83,7 @@ func findSimilarJob(ctx context.Context, c *api.Client, name string) (api.JobLis
 	for _, j := range jobs {
 		names = append(names, j.ID)
 	}
-	at := slices.Index(names, nearest.Name(name, names))
+	at := slices.Index(names, wording.Nearest(name, names))
 	if at < 0 {
 		return api.JobListItem{}, false
 	}
@@ -116,7 +114,7 @@ func RewriteCommandLine(cmd *cobra.Command, old, replacement string) string {
 			case f.Value.Type() == "bool" && v == "true":
 				words = append(words, "--"+f.Name)
 			default:
-				words = append(words, "--"+f.Name+"="+humanize.ShellQuote(v))
+				words = append(words, "--"+f.Name+"="+ShellQuote(v))
 			}
 		}
 	})
@@ -124,7 +122,7 @@ func RewriteCommandLine(cmd *cobra.Command, old, replacement string) string {
 		if name, path, _ := strings.Cut(arg, ":"); name == old { // matches both "api" and "api:/local"
 			arg, old = strings.TrimSuffix(replacement+":"+path, ":"), ""
 		}
-		words = append(words, humanize.ShellQuote(arg))
+		words = append(words, ShellQuote(arg))
 	}
 	return strings.Join(words, " ")
 }
@@ -133,10 +131,10 @@ func RewriteCommandLine(cmd *cobra.Command, old, replacement string) string {
 // would otherwise act on an object of the same name in another namespace.
 func (a *App) CommandLine(command, namespace, id string) string {
 	if region := a.RequestedRegion(); region != "" && a.grouped() && !a.AllRegions() {
-		command += " --region " + humanize.ShellQuote(region)
+		command += " --region " + ShellQuote(region)
 	}
 	if namespace != cmp.Or(a.Env("NAMESPACE"), a.Context.Namespace, api.DefaultNamespace) {
-		command += " --namespace " + humanize.ShellQuote(namespace)
+		command += " --namespace " + ShellQuote(namespace)
 	}
-	return suggest.Command(command, "", id)
+	return wording.Command(command, "", id)
 }

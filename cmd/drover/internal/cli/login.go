@@ -12,9 +12,9 @@ import (
 	"uuid"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
-	"github.com/drover-io/drover/trust"
 )
 
 // loginTimeout limits the duration of a login.

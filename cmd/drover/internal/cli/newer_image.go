@@ -3,7 +3,6 @@ package cli
 import (
 	"time"
 
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,7 +18,7 @@ func FormatImageUpdate(n state.NewerImage) string {
 	case n.UpdateAt != 0 && n.UpdateAt <= time.Now().UnixNano():
 		return "automatic, due (unless unhealthy or paused)"
 	case n.UpdateAt != 0:
-		return "automatic, from " + humanize.Time(n.UpdateAt)
+		return "automatic, from " + Time(n.UpdateAt)
 	}
 	return "manual"
 }

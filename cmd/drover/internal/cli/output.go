@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/termtext"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // Output holds the flags that select the format of a command's result. AddFlags registers them; Print and PrintList
@@ -49,7 +49,7 @@ func formats() []string {
 // Set implements pflag.Value.
 func (f *Format) Set(text string) error {
 	if !slices.Contains(formats(), text) {
-		near := nearest.Name(text, formats())
+		near := wording.Nearest(text, formats())
 		if near != "" {
 			near = fmt.Sprintf("; did you mean %s?", near)
 		}

@@ -5,8 +5,6 @@ import (
 	"io"
 	"sync"
 	"time"
-
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 const (
@@ -55,11 +53,11 @@ func (t *ProgressReader) Read(b []byte) (int, error) {
 }
 
 func (t *ProgressReader) statusLine(complete bool) string {
-	text := humanize.Bytes(t.n)
+	text := Bytes(t.n)
 	if t.size > 0 {
-		text = fmt.Sprintf("%s of %s, %d%%", text, humanize.Bytes(t.size), 100*t.n/t.size)
+		text = fmt.Sprintf("%s of %s, %d%%", text, Bytes(t.size), 100*t.n/t.size)
 	}
-	text += fmt.Sprintf(", %s/s", humanize.Bytes(int64(float64(t.n)/time.Since(t.start).Seconds())))
+	text += fmt.Sprintf(", %s/s", Bytes(int64(float64(t.n)/time.Since(t.start).Seconds())))
 	if complete {
 		text += "; finishing"
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // A group is a set of contexts, one for each region. Only the user's commands change a context's group and region.
@@ -125,7 +124,7 @@ func (a *App) RegionContext(name string) (SavedContext, error) {
 	case 0:
 		known := Names(members, func(c SavedContext) string { return c.Region })
 		return SavedContext{}, fmt.Errorf("you have no credentials for region %q, only for %s\n  %s",
-			name, humanize.Join(known), a.MissingRegionHint())
+			name, Join(known), a.MissingRegionHint())
 	case 1:
 		found[0].Namespace = a.Context.Namespace
 		return found[0], nil
@@ -143,7 +142,7 @@ func (a *App) MissingRegionHint() string {
 		return "Replace DROVER_CREDENTIALS with the output of `drover --region '*' acl token create`"
 	}
 	return "Log in with an invitation from `drover --region '*' invite --user`, or group your contexts with " +
-		"`drover context set <context> --group " + humanize.ShellQuote(cmp.Or(a.Context.Group, "prod")) +
+		"`drover context set <context> --group " + ShellQuote(cmp.Or(a.Context.Group, "prod")) +
 		" --region <region>`"
 }
 
@@ -267,7 +266,7 @@ func (a *App) wrongRegionHint(e *api.Error) string {
 		return a.MissingRegionHint()
 	}
 	return fmt.Sprintf("if the region was renamed, update its context: drover context set %s --region=%s",
-		a.Context.Name, humanize.ShellQuote(ui.Name))
+		a.Context.Name, ShellQuote(ui.Name))
 }
 
 // RegionTransport returns the URL of the agent's API, and a transport that sends requests as the client does: it

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 	"uuid"
 
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/termtext"
 )
 
@@ -235,7 +234,7 @@ func WriteKeyValues(w io.Writer, pairs ...string) error {
 // Age formats a time in Unix nanoseconds relative to now, or as an absolute time if the output stays on the screen.
 func Age(w io.Writer, ns int64, now time.Time) string {
 	if s, ok := w.(*Screen); ok && s.absoluteTimes {
-		return humanize.Time(ns)
+		return Time(ns)
 	}
-	return humanize.Ago(ns, now)
+	return Ago(ns, now)
 }

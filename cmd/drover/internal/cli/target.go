@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // Values of Target.Source when the user has not selected an agent.
@@ -104,7 +102,7 @@ func (a *App) ChooseAgent(agents LocalAgents) (Target, *LocalAgent) {
 	}
 	if len(agents.Foreign) > 0 {
 		t.Hint = "select an agent with --address or DROVER_ADDR; other users are running " +
-			humanize.Join(agents.Foreign)
+			Join(agents.Foreign)
 	} else if start := a.StartHint(a.Machine); start != "" {
 		t.Hint = "the local agent is not running: " + start
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 const (
@@ -63,7 +62,7 @@ func (t *tokenRenewer) renew(expires time.Time) {
 	defer cancel()
 	if _, err := t.app.CachedClient.RenewACLToken(ctx); err != nil {
 		t.notBefore = time.Now().Add(renewRetryDelay)
-		t.warn(expires, fmt.Sprintf("was not renewed (%s); try `drover acl token renew`", humanize.BriefError(err)))
+		t.warn(expires, fmt.Sprintf("was not renewed (%s); try `drover acl token renew`", BriefError(err)))
 		return
 	}
 	t.app.Conn.renewed.Store(true)

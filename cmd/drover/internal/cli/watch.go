@@ -15,7 +15,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/termtext"
 )
@@ -111,7 +110,7 @@ func (v *watchView) retry(err error) error {
 	}
 	if v.failingSince.IsZero() {
 		v.failingSince = time.Now()
-		fmt.Fprintf(v.r.App.Err, "Warning: %s; retrying\n", humanize.BriefError(err))
+		fmt.Fprintf(v.r.App.Err, "Warning: %s; retrying\n", BriefError(err))
 	}
 	if time.Since(v.failingSince) > RetryTimeout {
 		return err

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/testing/need"
-	"github.com/drover-io/drover/trust"
 )
 
 func must[T any](v T, err error) T {

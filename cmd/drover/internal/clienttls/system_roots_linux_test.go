@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/auth/trust"
 )
 
 // systemCA is the same in every run of a test, because a process loads the system roots once.

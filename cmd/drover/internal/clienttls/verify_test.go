@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/testing/simtime"
-	"github.com/drover-io/drover/trust"
 )
 
 // corporateCA returns a CA that differs from a cluster's only in its name.

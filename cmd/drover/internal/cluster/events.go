@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -129,7 +128,7 @@ func printEvents(a *cli.App, o eventOptions, line api.EventLine) error {
 	}
 	for _, e := range line.Events {
 		if _, err := fmt.Fprintf(a.Out, "%s  #%-7d %-29s %s\n",
-			humanize.Time(line.Time), e.Index, e.Type, alloc.SimplifyCheckNames(api.EventWords(&e))); err != nil {
+			cli.Time(line.Time), e.Index, e.Type, alloc.SimplifyCheckNames(api.EventWords(&e))); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/problems"
 	"github.com/drover-io/drover/state"
 )
@@ -55,9 +54,9 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 	causes := problems.Causes(o.Problems)
 	summary := "Cluster is healthy"
 	if o.More > 0 {
-		summary = "At least " + humanize.Plural(len(causes), "problem")
+		summary = "At least " + cli.Plural(len(causes), "problem")
 	} else if len(causes) > 0 {
-		summary = humanize.Plural(len(causes), "problem")
+		summary = cli.Plural(len(causes), "problem")
 	} else if o.Allocs.Running < o.Allocs.Wanted {
 		summary = "Allocations are starting, no problems so far"
 	}
@@ -66,7 +65,7 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 		separator = ", listed below." // the count is not the problem
 	}
 	fmt.Fprintf(w, "%s%s %d of %s running on %s.\n", summary, separator, o.Allocs.Running,
-		humanize.Plural(o.Allocs.Wanted, "allocation"), humanize.Plural(o.Nodes.Ready, "node"))
+		cli.Plural(o.Allocs.Wanted, "allocation"), cli.Plural(o.Nodes.Ready, "node"))
 
 	problems.Write(w, api.JobProblems{Problems: o.Problems, More: o.More, Warnings: o.Warnings})
 	return nil

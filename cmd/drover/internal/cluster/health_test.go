@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/health/affected"
+	"github.com/drover-io/drover/health/affected"
 	"github.com/drover-io/drover/state"
 )
 

@@ -13,9 +13,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -84,7 +83,7 @@ func (r *rebalancer) run(ctx context.Context) error {
 		return err
 	}
 	if !r.yes {
-		if err := r.app.Confirm(fmt.Sprintf("Move %s?", humanize.Plural(len(plan.Moves), "allocation"))); err != nil {
+		if err := r.app.Confirm(fmt.Sprintf("Move %s?", cli.Plural(len(plan.Moves), "allocation"))); err != nil {
 			return fmt.Errorf("%w; nothing was moved", err)
 		}
 	}
@@ -94,7 +93,7 @@ func (r *rebalancer) run(ctx context.Context) error {
 func writeRebalancePlan(w io.Writer, plan *state.RebalancePlan) error {
 	var rows [][]string
 	for _, m := range plan.Moves {
-		rows = append(rows, []string{m.Namespace, m.Name, humanize.ShortID(m.AllocID, false), m.FromName, m.ToName,
+		rows = append(rows, []string{m.Namespace, m.Name, cli.ShortID(m.AllocID, false), m.FromName, m.ToName,
 			m.Reason})
 	}
 	if len(rows) == 0 {
@@ -107,7 +106,7 @@ func writeRebalancePlan(w io.Writer, plan *state.RebalancePlan) error {
 		fmt.Fprintf(w, "Group %q of job %q stays in place: %s.\n", s.TaskGroup, s.JobID, s.Reason)
 	}
 	if n := len(plan.Skipped) - maxSkipped; n > 0 {
-		fmt.Fprintf(w, "Add --dry-run --json to list %s.\n", humanize.Plural(n, "more such group"))
+		fmt.Fprintf(w, "Add --dry-run --json to list %s.\n", cli.Plural(n, "more such group"))
 	}
 	if plan.Truncated {
 		fmt.Fprintln(w, "More allocations may move. Run the command again after these.")
@@ -138,7 +137,7 @@ func (r *rebalancer) execute(ctx context.Context, confirmed *state.RebalancePlan
 			plan, err = r.client.PlanRebalance(ctx, r.jobID, r.query)
 			return "", err
 		}); err != nil {
-			return fmt.Errorf("after moving %s: %w", humanize.Plural(moved, "allocation"), err)
+			return fmt.Errorf("after moving %s: %w", cli.Plural(moved, "allocation"), err)
 		}
 		batch := nextBatch(plan, allowed, r.parallel)
 		if len(batch) == 0 {
@@ -147,13 +146,13 @@ func (r *rebalancer) execute(ctx context.Context, confirmed *state.RebalancePlan
 		n, err := r.moveBatch(ctx, batch)
 		moved += n
 		if err != nil {
-			return fmt.Errorf("after moving %s: %w", humanize.Plural(moved, "allocation"), err)
+			return fmt.Errorf("after moving %s: %w", cli.Plural(moved, "allocation"), err)
 		}
 	}
-	fmt.Fprintf(r.app.Out, "Moved %s.\n", humanize.Plural(moved, "allocation"))
+	fmt.Fprintf(r.app.Out, "Moved %s.\n", cli.Plural(moved, "allocation"))
 	if moved < len(confirmed.Moves) {
 		fmt.Fprintf(r.app.Out, "The cluster changed in the meantime, so %s no longer applied. See: drover rebalance "+
-			"--dry-run\n", humanize.Plural(len(confirmed.Moves)-moved, "move"))
+			"--dry-run\n", cli.Plural(len(confirmed.Moves)-moved, "move"))
 	}
 	return nil
 }
@@ -186,7 +185,7 @@ func (r *rebalancer) moveBatch(ctx context.Context, batch []state.RebalanceMove)
 			return pending, err
 		}); err != nil {
 			return moved, fmt.Errorf("move %s: %w\n  The move continues in the background. See: %s", m.Name, err,
-				suggest.Command("job status", m.Namespace, m.JobID))
+				wording.Command("job status", m.Namespace, m.JobID))
 		}
 		switch {
 		case replacement == nil:
@@ -265,7 +264,7 @@ func (r *rebalancer) poll(parent context.Context, check func(context.Context) (p
 		case ctx.Err() != nil:
 			return fmt.Errorf("not finished after %s: %s", r.timeout, last)
 		case errors.Is(err, api.ErrNoLeader), errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable):
-			last = humanize.BriefError(err)
+			last = cli.BriefError(err)
 		case err != nil || pending == "":
 			return err
 		default:

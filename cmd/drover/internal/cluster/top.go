@@ -17,7 +17,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -134,7 +133,7 @@ func topNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o 
 	queryNodes(ctx, nodes, func(ctx context.Context, i int, n api.NodeListItem) {
 		stats, err := c.HostStats(ctx, api.AgentRef{Node: n.ID})
 		if err != nil {
-			rows[i].Error = humanize.BriefError(err)
+			rows[i].Error = cli.BriefError(err)
 			return
 		}
 		rows[i].HostStats = stats
@@ -167,20 +166,20 @@ func nodeUsageColumns() []cli.Column[nodeUsage] {
 		}
 	}
 	return []cli.Column[nodeUsage]{
-		{Header: "Node ID", Cell: func(n nodeUsage) string { return humanize.ShortID(n.ID, false) }},
+		{Header: "Node ID", Cell: func(n nodeUsage) string { return cli.ShortID(n.ID, false) }},
 		{Header: "Name", Cell: func(n nodeUsage) string { return n.Name }},
 		{Header: "Status", Cell: func(n nodeUsage) string { return n.Status }},
 		{Header: "CPU", Cell: statsCell(func(h *api.HostStats) string { return fmt.Sprintf("%.1f%%", h.CPUPercent) })},
 		{Header: "Load", Cell: statsCell(func(h *api.HostStats) string { return fmt.Sprintf("%.2f", h.Load1) })},
-		{Header: "Memory", Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.MemUsed) })},
+		{Header: "Memory", Cell: statsCell(func(h *api.HostStats) string { return cli.Bytes(h.MemUsed) })},
 		{Header: "Of", Title: "Total",
-			Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.MemTotal) })},
-		{Header: "Disk", Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.DiskUsed) })},
+			Cell: statsCell(func(h *api.HostStats) string { return cli.Bytes(h.MemTotal) })},
+		{Header: "Disk", Cell: statsCell(func(h *api.HostStats) string { return cli.Bytes(h.DiskUsed) })},
 		{Header: "Of Disk", Wide: true, Cell: statsCell(func(h *api.HostStats) string {
-			return humanize.Bytes(h.DiskTotal)
+			return cli.Bytes(h.DiskTotal)
 		})},
 		{Header: "Allocs", Cell: func(n nodeUsage) string { return strconv.Itoa(n.Allocs) }},
-		{Header: "Error", Wide: true, Cell: func(n nodeUsage) string { return humanize.OrDash(n.Error) }},
+		{Header: "Error", Wide: true, Cell: func(n nodeUsage) string { return cli.OrDash(n.Error) }},
 	}
 }
 
@@ -256,7 +255,7 @@ func unreachableFooter(unreachable []string) func(io.Writer) error {
 		return nil
 	}
 	return func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "\nNo response from %s: %s\n", humanize.Plural(len(unreachable), "node"),
+		_, err := fmt.Fprintf(w, "\nNo response from %s: %s\n", cli.Plural(len(unreachable), "node"),
 			strings.Join(unreachable, ", "))
 		return err
 	}
@@ -272,7 +271,7 @@ func topAllocs(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 		Footer: unreachableFooter(unreachable),
 		Name:   func(u workloadUsage) string { return u.ID },
 		Columns: append([]cli.Column[workloadUsage]{
-			{Header: "ID", Cell: func(u workloadUsage) string { return humanize.ShortID(u.ID, false) }},
+			{Header: "ID", Cell: func(u workloadUsage) string { return cli.ShortID(u.ID, false) }},
 			{Header: "Name", Cell: func(u workloadUsage) string { return u.Name }},
 			{Header: "Node", Cell: func(u workloadUsage) string { return u.NodeName }},
 		}, workloadColumns()...),
@@ -315,12 +314,12 @@ func topJobs(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o t
 func workloadColumns() []cli.Column[workloadUsage] {
 	return []cli.Column[workloadUsage]{
 		{Header: "CPU", Cell: func(u workloadUsage) string { return alloc.FormatCPU(u.CpuStats) }},
-		{Header: "Memory", Cell: func(u workloadUsage) string { return humanize.Bytes(u.MemoryStats.Usage) }},
+		{Header: "Memory", Cell: func(u workloadUsage) string { return cli.Bytes(u.MemoryStats.Usage) }},
 		{Header: "Of", Title: "Limit", Cell: func(u workloadUsage) string {
 			if u.MemoryStats.Limit == 0 {
 				return "-"
 			}
-			return humanize.Bytes(u.MemoryStats.Limit)
+			return cli.Bytes(u.MemoryStats.Limit)
 		}},
 		{Header: "Processes", Cell: func(u workloadUsage) string { return strconv.FormatUint(u.Processes, 10) }},
 	}

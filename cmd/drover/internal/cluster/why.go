@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
 	"github.com/drover-io/drover/cmd/drover/internal/problems"
@@ -54,7 +53,7 @@ current one has no match, unless you pass --namespace.`,
 				if i > 0 {
 					fmt.Fprintln(a.Out)
 				}
-				fmt.Fprintln(a.Out, cli.Colorize(a.Out, cli.ColorBold, "==> "+humanize.UpperFirst(x.String())))
+				fmt.Fprintln(a.Out, cli.Colorize(a.Out, cli.ColorBold, "==> "+cli.UpperFirst(x.String())))
 				failures = append(failures, x.explain(ctx, r, c, s))
 				if x.Health != nil {
 					problems.WriteOfJob(a.Out, x.Namespace, *x.Health)
@@ -110,7 +109,7 @@ func (x subject) explain(ctx context.Context, r *cli.Query, c *api.Client, s cli
 	alloc.WriteNotReady(r.App.Out, []api.AllocListItem{*x.alloc})
 	if status := x.alloc.ClientStatus; status != state.ClientRunning {
 		fmt.Fprintf(r.App.Out, "\nThe allocation's status is %s. Details: %s\n", status,
-			r.App.CommandLine("alloc status", x.Namespace, humanize.ShortID(x.ID, false)))
+			r.App.CommandLine("alloc status", x.Namespace, cli.ShortID(x.ID, false)))
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // Kinds of subjects.
@@ -44,7 +43,7 @@ type subject struct {
 func (x subject) String() string {
 	text := x.Kind + " " + x.Name
 	if x.ID != "" {
-		text += " (" + humanize.ShortID(x.ID, false) + ")"
+		text += " (" + cli.ShortID(x.ID, false) + ")"
 	}
 	if x.Namespace != "" && x.Namespace != api.DefaultNamespace {
 		text += " in namespace " + x.Namespace
@@ -95,7 +94,7 @@ func findSubjects(ctx context.Context, r *cli.Query, c *api.Client, word string)
 			"%s matches no route: %s", word, s.unrouted)
 	case denial != nil:
 		return nil, fmt.Errorf("nothing that you can see matches %q; cannot search %s: %w", word,
-			humanize.Join(denied), denial)
+			cli.Join(denied), denial)
 	}
 	return nil, api.NewError(api.CodeNotFound, "list the jobs of all namespaces with `drover job list -A`",
 		"no job, allocation, node, service or host name matches %q", word)
@@ -128,7 +127,7 @@ func bestMatches(found []subject, word, namespace string) ([]subject, error) {
 	if len(found) > maxCandidates {
 		names = append(names, "more")
 	}
-	return nil, api.NewError(api.CodeConflict, next, "%q matches %s", word, humanize.Join(names))
+	return nil, api.NewError(api.CodeConflict, next, "%q matches %s", word, cli.Join(names))
 }
 
 // prefer returns the subjects that pass a test, or all if none does.

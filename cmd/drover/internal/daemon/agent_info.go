@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // NewAgentInfoCommand returns the `agent-info` command.
@@ -34,8 +33,8 @@ func NewAgentInfoCommand(a *cli.App) *cobra.Command {
 			return s.PrintNamed(a.Out, self, self.NodeID, func(w io.Writer) error {
 				if err := cli.WriteKeyValues(w,
 					"Node ID", self.NodeID, "Name", self.Name, "Region", self.Region,
-					"Datacenter", self.Datacenter, "Node Pool", humanize.OrDash(self.NodePool),
-					"Cluster ID", humanize.OrDash(self.ClusterID), "Version", self.Version,
+					"Datacenter", self.Datacenter, "Node Pool", cli.OrDash(self.NodePool),
+					"Cluster ID", cli.OrDash(self.ClusterID), "Version", self.Version,
 					"Server", strconv.FormatBool(self.Server), "Client", strconv.FormatBool(self.Client),
 					"Leader", strconv.FormatBool(self.Leader), "API", self.HTTPAddr, "Peers", self.PeerAddr,
 					"Gossip", self.GossipAddr, "Data", self.DataDir, "Boot", strconv.FormatUint(self.Boot, 10),

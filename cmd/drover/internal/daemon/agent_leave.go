@@ -12,9 +12,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // cancelDrainTimeout limits the request that cancels a drain before the command exits.
@@ -138,11 +137,11 @@ func checkNotLastVoter(ctx context.Context, c *api.Client, self *api.AgentSelf) 
 		}
 	}
 	return fmt.Errorf("server %s is the last voter and cannot leave the cluster\n  To only drain its node: %s",
-		self.Name, suggest.Command("node drain", "", self.Name))
+		self.Name, wording.Command("node drain", "", self.Name))
 }
 
 func printLeaveResult(w io.Writer, v *api.LeaveResponse) error {
-	fmt.Fprintf(w, "Agent %s (%s) left the cluster and is stopping.\n", v.Name, humanize.ShortID(v.NodeID, false))
+	fmt.Fprintf(w, "Agent %s (%s) left the cluster and is stopping.\n", v.Name, cli.ShortID(v.NodeID, false))
 	if v.Server {
 		fmt.Fprintln(w, "It is no longer a voter.")
 	}
@@ -151,7 +150,7 @@ func printLeaveResult(w io.Writer, v *api.LeaveResponse) error {
 		fmt.Fprintln(w, "Its node had no allocations and is marked down.")
 	case v.Allocations > 0:
 		fmt.Fprintf(w, "%s will keep running on its node until the node has been disconnected for lost_after.\n",
-			humanize.Plural(v.Allocations, "allocation"))
+			cli.Plural(v.Allocations, "allocation"))
 	}
 	return nil
 }
@@ -187,7 +186,7 @@ func (o *leaveOptions) drainNode(ctx context.Context, a *cli.App, c *api.Client,
 		}
 	}
 	hint := fmt.Sprintf("Remaining: %s. The agent stays in the cluster. To undo: %s",
-		cmp.Or(node.AllocNames(monitor.Remaining), "unknown"), suggest.Command("node eligibility --enable", "", n.Name))
+		cmp.Or(node.AllocNames(monitor.Remaining), "unknown"), wording.Command("node eligibility --enable", "", n.Name))
 	if ctx.Err() != nil {
 		fmt.Fprintln(a.Err, hint)
 		return err

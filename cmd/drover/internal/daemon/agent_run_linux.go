@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // leaveTimeout limits how long an agent may take to leave the cluster after a signal.

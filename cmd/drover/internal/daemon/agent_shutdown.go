@@ -4,7 +4,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
 )
 
 func newAgentShutdown(a *cli.App) *cobra.Command {
@@ -31,6 +30,6 @@ nodes first, use "drover node drain".`,
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "",
-		"data `directory` (default: the service's, or "+host.DefaultDataDir+")")
+		"data `directory` (default: the service's, or "+cli.DefaultDataDir+")")
 	return cmd
 }

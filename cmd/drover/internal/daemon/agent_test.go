@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/state"
 )
 

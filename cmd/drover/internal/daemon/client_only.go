@@ -8,11 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/health/preflight"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/health/preflight"
 )
 
 // This file replaces the _linux.go files on systems that cannot run an agent.
@@ -42,7 +41,7 @@ func runConfigValidate(_ *cli.App, cmd *cobra.Command, _ []string, _ bool) error
 }
 
 // StartHint returns "", because this machine cannot be a member of a cluster.
-func StartHint(host.Machine) string { return "" }
+func StartHint(cli.Machine) string { return "" }
 
 // diagnoseWithoutAgent records why the agent returned no diagnosis.
 func diagnoseWithoutAgent(_ context.Context, a *cli.App, r *doctorReport, _ localSetup, cause error) {

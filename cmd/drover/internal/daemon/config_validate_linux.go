@@ -6,10 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/config"
 )
 
 // runConfigValidate runs `drover config validate`. The result depends on the files and addresses of this machine.
@@ -33,7 +32,7 @@ func runConfigValidate(a *cli.App, cmd *cobra.Command, args []string, dev bool) 
 // does not enable the server.
 func impliedByUp(a *cli.App, src config.Sources) []config.Flag {
 	cfg, _, err := config.Load(src)
-	dataDir := cmp.Or(cfg.DataDir, a.Machine.Path(host.DefaultDataDir))
+	dataDir := cmp.Or(cfg.DataDir, a.Machine.Path(cli.DefaultDataDir))
 	if err != nil || cfg.Server.Enabled || !trust.Has(dataDir) {
 		return nil
 	}

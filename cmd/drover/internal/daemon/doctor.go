@@ -14,12 +14,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/health/preflight"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/health/preflight"
 )
 
 // doctorReport is the result of `drover doctor`.
@@ -213,7 +211,7 @@ func (r *doctorReport) write(w io.Writer) error {
 		fmt.Fprintf(w, "%-*s%-*s%s%s\n", statusWidth, f.Status, checkWidth, f.Check, where, text(f))
 	}
 	_, err := fmt.Fprintf(w, "\n%d passed, %d skipped, %s, %d failed.\n", r.count(api.FindingOK),
-		r.count(api.FindingSkipped), humanize.Plural(r.count(api.FindingWarning), "warning"), r.Failed)
+		r.count(api.FindingSkipped), cli.Plural(r.count(api.FindingWarning), "warning"), r.Failed)
 	return err
 }
 
@@ -237,11 +235,11 @@ type localSetup struct {
 
 // doctorConfig loads the given configuration files, or the service's configuration if there are none.
 func doctorConfig(a *cli.App, files []string, flags []config.Flag) (config.Config, error) {
-	if len(files) == 0 && a.Machine.Exists(host.ConfigDir) {
-		files = []string{a.Machine.Path(host.ConfigDir)}
+	if len(files) == 0 && a.Machine.Exists(cli.ConfigDir) {
+		files = []string{a.Machine.Path(cli.ConfigDir)}
 	}
 	flags = append(flags, config.Flag{Name: "client", Value: "true"})
 	cfg, _, err := config.Load(config.Sources{Files: files, Env: a.Getenv, Flags: flags})
-	cfg.DataDir = cmp.Or(cfg.DataDir, a.Machine.Path(host.DefaultDataDir))
+	cfg.DataDir = cmp.Or(cfg.DataDir, a.Machine.Path(cli.DefaultDataDir))
 	return cfg, err
 }

@@ -11,11 +11,9 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/health/preflight"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/health/preflight"
 )
 
 // diagnoseWithoutAgent records why the agent returned no diagnosis, and checks this machine unless the user selected a
@@ -35,7 +33,7 @@ func diagnoseWithoutAgent(ctx context.Context, a *cli.App, r *doctorReport, loca
 	case explicit || running:
 	case start != "":
 		f.Message = "the agent is not running"
-		f.Fix = humanize.UpperFirst(start) + "."
+		f.Fix = cli.UpperFirst(start) + "."
 	default:
 		f.Status = api.FindingSkipped
 		f.Message = "no agent is running, and this machine has not joined a cluster"
@@ -58,7 +56,7 @@ func diagnoseWithoutAgent(ctx context.Context, a *cli.App, r *doctorReport, loca
 func diagnoseMachine(ctx context.Context, a *cli.App, r *doctorReport, local localSetup, running bool) []api.Finding {
 	if local.err != nil {
 		return []api.Finding{{Check: "config", Status: api.FindingFailed, Message: cli.OneLine(local.err.Error()),
-			Fix: "Fix the configuration:", Commands: []string{"drover config validate " + host.ConfigDir}}}
+			Fix: "Fix the configuration:", Commands: []string{"drover config validate " + cli.ConfigDir}}}
 	}
 	spec := preflight.SpecOf(local.cfg)
 	if running {

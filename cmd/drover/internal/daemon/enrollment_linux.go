@@ -12,11 +12,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/host/enrollment"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/nodes/machineid"
 )
 
 const (
@@ -27,13 +26,13 @@ const (
 )
 
 // systemEnrollment returns the record of a data directory whose agent runs as root.
-func systemEnrollment(m host.Machine, dataDir string) enrollment.File {
-	return enrollment.FileOf(m.Path(enrollment.SystemDir), dataDir)
+func systemEnrollment(m cli.Machine, dataDir string) machineid.EnrollmentFile {
+	return machineid.EnrollmentFileOf(m.Path(machineid.EnrollmentDir), dataDir)
 }
 
 // enrollmentOf returns the record of this user's agent. ok is false if it has none: a temporary directory is expected
 // to disappear, unless the service uses it.
-func enrollmentOf(a *cli.App, cfg config.Config) (f enrollment.File, ok bool) {
+func enrollmentOf(a *cli.App, cfg config.Config) (f machineid.EnrollmentFile, ok bool) {
 	service, _ := serviceConfig(a.Machine, "") // the data directory is set even if a file is invalid
 	isService := filepath.Clean(service.DataDir) == filepath.Clean(cfg.DataDir)
 	if cfg.Dev || (isTemporary(cfg.DataDir) && !isService) {
@@ -48,7 +47,7 @@ func enrollmentOf(a *cli.App, cfg config.Config) (f enrollment.File, ok bool) {
 		stateHome = filepath.Join(a.Getenv("HOME"), ".local", "state")
 	}
 	dir := a.Machine.Path(filepath.Join(stateHome, "drover-nodes"))
-	return enrollment.FileOf(dir, cfg.DataDir), filepath.IsAbs(stateHome)
+	return machineid.EnrollmentFileOf(dir, cfg.DataDir), filepath.IsAbs(stateHome)
 }
 
 func isTemporary(dir string) bool {
@@ -71,7 +70,7 @@ func saveEnrollment(a *cli.App, cfg config.Config, left bool) {
 }
 
 // missingData returns what keeps an agent from starting as the node that this machine was, or nil.
-func missingData(a *cli.App, cfg config.Config, membership *agent.Membership) *enrollment.Missing {
+func missingData(a *cli.App, cfg config.Config, membership *agent.Membership) *machineid.Missing {
 	f, ok := enrollmentOf(a, cfg)
 	replacesNode := membership != nil && membership.Token+membership.Restore != ""
 	if !ok || replacesNode {

@@ -4,9 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/config"
 )
 
 func TestEnrollmentOf(t *testing.T) {
@@ -18,14 +17,14 @@ func TestEnrollmentOf(t *testing.T) {
 		want string // "" for no record
 	}{
 		"root":              {cfg: config.Config{DataDir: "/srv/d"}, want: "/etc/drover-nodes"},
-		"service":           {cfg: config.Config{DataDir: root + host.DefaultDataDir}, want: "/etc/drover-nodes"},
+		"service":           {cfg: config.Config{DataDir: root + cli.DefaultDataDir}, want: "/etc/drover-nodes"},
 		"temporary":         {cfg: config.Config{DataDir: "/var/tmp/d"}},
 		"development":       {cfg: config.Config{DataDir: "/srv/d", Dev: true}},
 		"user without home": {uid: 1000, cfg: config.Config{DataDir: "/srv/d"}},
 		"user": {uid: 1000, home: "/home/u", cfg: config.Config{DataDir: "/srv/d"},
 			want: "/home/u/.local/state/drover-nodes"},
 	} {
-		a := &cli.App{Machine: host.Machine{Root: root, UID: c.uid}}
+		a := &cli.App{Machine: cli.Machine{Root: root, UID: c.uid}}
 		a.Getenv = func(name string) string { return map[string]string{"HOME": c.home}[name] }
 
 		f, ok := enrollmentOf(a, c.cfg)

@@ -8,11 +8,10 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/health/preflight"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/health/preflight"
 )
 
 // Inspector examines the machine for the preflight checks and for `uninstall`.
@@ -30,7 +29,7 @@ func inspector(a *cli.App) Inspector {
 }
 
 // configureService saves flags as configuration for the service, which starts without flags.
-func configureService(m host.Machine, flags []config.Flag) (written []string, err error) {
+func configureService(m cli.Machine, flags []config.Flag) (written []string, err error) {
 	if len(flags) == 0 {
 		return nil, nil
 	}
@@ -38,7 +37,7 @@ func configureService(m host.Machine, flags []config.Flag) (written []string, er
 	if err != nil {
 		return nil, err
 	}
-	return []string{host.FlagsFile}, m.WriteFile(host.FlagsFile, bytes.NewReader(text), 0o644)
+	return []string{cli.FlagsFile}, m.WriteFile(cli.FlagsFile, bytes.NewReader(text), 0o644)
 }
 
 // enroll makes the machine a cluster member unless it already is one, and reports whether it bootstraps a new
@@ -65,27 +64,27 @@ func enroll(ctx context.Context, a *cli.App, membership *agent.Membership) (boot
 }
 
 // serviceConfig loads the configuration of the service.
-func serviceConfig(m host.Machine, dataDir string) (config.Config, error) {
+func serviceConfig(m cli.Machine, dataDir string) (config.Config, error) {
 	src := config.Sources{Flags: []config.Flag{{Name: "client", Value: "true"}}}
-	if m.Exists(host.ConfigDir) {
-		src.Files = []string{m.Path(host.ConfigDir)}
+	if m.Exists(cli.ConfigDir) {
+		src.Files = []string{m.Path(cli.ConfigDir)}
 	}
 	cfg, _, err := config.Load(src)
 	if err != nil {
 		cfg = config.Default()
 	}
-	cfg.DataDir = cmp.Or(dataDir, cmp.Or(cfg.DataDir, m.Path(host.DefaultDataDir)))
+	cfg.DataDir = cmp.Or(dataDir, cmp.Or(cfg.DataDir, m.Path(cli.DefaultDataDir)))
 	return cfg, err
 }
 
 // StartHint returns instructions for starting the agent, or "" if the machine has not joined a cluster.
-func StartHint(m host.Machine) string {
+func StartHint(m cli.Machine) string {
 	cfg, _ := serviceConfig(m, "") // the data directory is set even if a file is invalid
 	if missing := systemEnrollment(m, cfg.DataDir).Check(true); missing != nil {
 		return missing.Reason + ". " + strings.TrimSuffix(missing.Advice, ".")
 	}
 
-	if _, err := os.Lstat(m.Path(host.EnabledUnit)); err == nil {
+	if _, err := os.Lstat(m.Path(cli.EnabledUnit)); err == nil {
 		return "start it with `systemctl start drover`; `journalctl -u drover` shows why it stopped"
 	}
 	if trust.Has(cfg.DataDir) {

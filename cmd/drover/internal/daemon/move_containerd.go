@@ -3,8 +3,8 @@ package daemon
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/config"
 )
 
 func newAgentMoveContainerd(a *cli.App) *cobra.Command {

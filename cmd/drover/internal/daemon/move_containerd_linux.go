@@ -12,9 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 )
@@ -94,7 +93,7 @@ func moveContainerd(ctx context.Context, a *cli.App, cfg config.Config, driver c
 	case err != nil:
 		return err
 	}
-	_, err = fmt.Fprintf(a.Out, "Copied %s.\n", humanize.Plural(count, "image"))
+	_, err = fmt.Fprintf(a.Out, "Copied %s.\n", cli.Plural(count, "image"))
 	return err
 }
 

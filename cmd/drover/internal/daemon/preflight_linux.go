@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/health/preflight"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/health/preflight"
 )
 
 // preflightTimeout limits the programs that list firewall rules. A check that times out is skipped.

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/backup/backupmanifest"
-	"github.com/drover-io/drover/internal/backup/store"
 	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/state"
 )

@@ -10,9 +10,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
-	"github.com/drover-io/drover/internal/network/site"
+	"github.com/drover-io/drover/state/site"
 )
 
 func newServerMembers(a *cli.App) *cobra.Command {
@@ -95,7 +94,7 @@ To add a machine to a cluster created by "drover up", use "drover join" instead.
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.Out, "Joined %s.\n", humanize.Plural(n, "agent"))
+			_, err = fmt.Fprintf(a.Out, "Joined %s.\n", cli.Plural(n, "agent"))
 			return err
 		}),
 	}

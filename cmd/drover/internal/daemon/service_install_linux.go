@@ -8,10 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/config"
 )
 
 // installService makes this machine a cluster member and runs its agent as a systemd service. On an existing member, it
@@ -23,7 +21,7 @@ func installService(a *cli.App, cmd *cobra.Command, files []string, flags []conf
 		return err
 	}
 	if len(files) > 0 {
-		return fmt.Errorf("--config cannot be used with --service: put the configuration files in %s", host.ConfigDir)
+		return fmt.Errorf("--config cannot be used with --service: put the configuration files in %s", cli.ConfigDir)
 	}
 	exe, err := os.Executable()
 	if err != nil {
@@ -45,7 +43,7 @@ func installService(a *cli.App, cmd *cobra.Command, files []string, flags []conf
 		return err
 	}
 	if written = append(installed, written...); len(written) > 0 {
-		fmt.Fprintf(a.Out, "Wrote %s.\n", humanize.Join(written))
+		fmt.Fprintf(a.Out, "Wrote %s.\n", cli.Join(written))
 	}
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", "drover.service"}, {"restart", "drover.service"}} {
 		if err := m.Systemctl(ctx, args...); err != nil {

@@ -4,7 +4,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
 )
 
 // uninstallOptions holds the flags of `drover uninstall`.
@@ -43,7 +42,7 @@ belong to the Debian package are kept; remove them with "apt purge drover".`,
 	cmd.MarkFlagsMutuallyExclusive("keep-data", "delete-data")
 	fs.BoolVarP(&u.yes, "yes", "y", false, "skip the confirmation prompt")
 	fs.BoolVar(&u.force, "force", false, "stop running tasks")
-	fs.StringVar(&u.dataDir, "data-dir", "", "data `directory` (default: the service's, or "+host.DefaultDataDir+")")
+	fs.StringVar(&u.dataDir, "data-dir", "", "data `directory` (default: the service's, or "+cli.DefaultDataDir+")")
 	u.out.AddFlags(cmd)
 	return cmd
 }

@@ -7,12 +7,11 @@ import (
 	"syscall"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
 )
 
 // dropInDirs returns the directories that `systemctl edit` creates for Drover's units.
 func dropInDirs() []string {
-	return []string{host.UnitPath + ".d", "/etc/systemd/system/drover-shutdown.service.d"}
+	return []string{cli.UnitPath + ".d", "/etc/systemd/system/drover-shutdown.service.d"}
 }
 
 // filesToRemove returns the files to remove, excluding the data directory. The binary is last, so that a failed
@@ -36,15 +35,15 @@ func (u *uninstallOptions) filesToRemove(a *cli.App, inv inventory, dataDir stri
 		files = append(files, u.userFiles(a)...)
 	}
 	names := append(dropInDirs(), m.InstalledFiles()...)
-	if !slices.Contains(names, host.ConfigDir) { // the package owns the directory, but not this file
-		names = append(names, host.FlagsFile)
+	if !slices.Contains(names, cli.ConfigDir) { // the package owns the directory, but not this file
+		names = append(names, cli.FlagsFile)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		shared := name == host.ExePath || filepath.Dir(name) == "/dev/shm"
+		shared := name == cli.ExePath || filepath.Dir(name) == "/dev/shm"
 		return !m.Exists(name) || inv.hasOtherAgent && shared
 	})
-	if i := slices.Index(names, host.ExePath); i >= 0 {
-		names = append(slices.Delete(names, i, i+1), host.ExePath)
+	if i := slices.Index(names, cli.ExePath); i >= 0 {
+		names = append(slices.Delete(names, i, i+1), cli.ExePath)
 	}
 	for _, name := range names {
 		add(name, func() error { return os.RemoveAll(m.Path(name)) })

@@ -13,10 +13,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 )
@@ -131,7 +129,7 @@ func (u *uninstallOptions) list(a *cli.App, inv inventory) error {
 		Columns: []cli.Column[traceView]{
 			{Header: "Kind", Cell: func(t traceView) string { return t.Kind }},
 			{Header: "Name", Cell: func(t traceView) string { return t.Name }},
-			{Header: "Running Task", Cell: func(t traceView) string { return humanize.YesNo(t.Runs) }},
+			{Header: "Running Task", Cell: func(t traceView) string { return cli.YesNo(t.Runs) }},
 		},
 	})
 	for _, t := range inv.kept {
@@ -173,7 +171,7 @@ func (u *uninstallOptions) remove(ctx context.Context, a *cli.App, cfg config.Co
 		}
 	}
 	fmt.Fprintln(a.Out, "Removed.")
-	if m.Exists(host.PackageUnitPath) && !inv.hasOtherAgent {
+	if m.Exists(cli.PackageUnitPath) && !inv.hasOtherAgent {
 		fmt.Fprintln(a.Out, "The package is still installed: apt purge drover")
 	}
 	return nil
@@ -225,23 +223,23 @@ func removeTraces(ctx context.Context, m Inspector, cfg config.Config) (err erro
 }
 
 // removeService stops and removes the service. Files that belong to a package are left to the package manager.
-func removeService(ctx context.Context, m host.Machine) error {
-	if m.HasSystemd() && (m.Exists(host.UnitPath) || m.Exists(host.PackageUnitPath)) {
+func removeService(ctx context.Context, m cli.Machine) error {
+	if m.HasSystemd() && (m.Exists(cli.UnitPath) || m.Exists(cli.PackageUnitPath)) {
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
 		if err := m.Systemctl(ctx, "disable", "--now", "drover.service"); err != nil {
 			return err
 		}
 	}
-	if m.HasSystemd() && (m.Exists(host.ShutdownUnitPath) || m.Exists(host.PackageShutdownUnitPath)) {
+	if m.HasSystemd() && (m.Exists(cli.ShutdownUnitPath) || m.Exists(cli.PackageShutdownUnitPath)) {
 		if err := m.Systemctl(ctx, "stop", "drover-shutdown.service"); err != nil {
 			return err
 		}
 	}
-	if !m.Exists(host.UnitPath) && !m.Exists(host.ShutdownUnitPath) {
+	if !m.Exists(cli.UnitPath) && !m.Exists(cli.ShutdownUnitPath) {
 		return nil
 	}
-	err := errors.Join(os.RemoveAll(m.Path(host.UnitPath)), os.RemoveAll(m.Path(host.ShutdownUnitPath)))
+	err := errors.Join(os.RemoveAll(m.Path(cli.UnitPath)), os.RemoveAll(m.Path(cli.ShutdownUnitPath)))
 	if err != nil || !m.HasSystemd() {
 		return err
 	}

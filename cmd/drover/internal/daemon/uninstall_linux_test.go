@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/runtime"
 )
 

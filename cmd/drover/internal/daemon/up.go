@@ -6,9 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/config"
 )
 
 // restoreFlags are the flags of `up` that restore a cluster.
@@ -48,7 +47,7 @@ The machine is checked first, as by "drover doctor". A port that is in use preve
 the first start. Other problems are printed as warnings, with their fixes.
 
 The agent runs in the foreground or, with --service, as a systemd service that starts
-at boot. Its data is stored in ` + host.DefaultDataDir + `. Root on this machine needs no
+at boot. Its data is stored in ` + cli.DefaultDataDir + `. Root on this machine needs no
 token. To give other users access, run "drover invite --user"; they then run
 "drover login" on their own machines.
 
@@ -56,7 +55,7 @@ To restore a cluster that has lost all its servers, use --restore with the recov
 and the location of its backups, or a snapshot file. A bucket needs AWS_ACCESS_KEY_ID and
 AWS_SECRET_ACCESS_KEY. Except on one of its former servers, the cluster is passive until
 "drover backup resume". Surviving nodes then reconnect and keep their workloads. Like the
-service, --restore reads ` + host.ConfigDir + `, unless --config or --data-dir is given.`,
+service, --restore reads ` + cli.ConfigDir + `, unless --config or --data-dir is given.`,
 		Example: "  drover up\n  drover up --service\n  drover up --data-dir /srv/drover --node-class ssd\n" +
 			"  drover up --restore s3:https://s3.example.com/bucket/prod --recovery-code dr1-…\n" +
 			"  drover up --restore backup.snap --recovery-code dr1-…",
@@ -122,6 +121,6 @@ invitation.`,
 // addMemberFlags adds the flags of `drover agent` that `up` and `join` accept.
 func addMemberFlags(cmd *cobra.Command, files *[]string) {
 	addConfigFlags(cmd.Flags(), files, func(k config.Key) bool { return !slices.Contains(membershipFlags(), k.Flag) })
-	cmd.Flags().Lookup("data-dir").DefValue = host.DefaultDataDir
+	cmd.Flags().Lookup("data-dir").DefValue = cli.DefaultDataDir
 	cmd.Flags().Bool("service", false, "install the agent as a systemd service and start it")
 }

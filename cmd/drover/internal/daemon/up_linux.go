@@ -11,11 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/access"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -34,8 +33,8 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent
 	})
 	if service, err := cmd.Flags().GetBool("service"); service || err != nil {
 		var installed []string
-		if a.Machine.Exists(host.ConfigDir) {
-			installed = []string{a.Machine.Path(host.ConfigDir)}
+		if a.Machine.Exists(cli.ConfigDir) {
+			installed = []string{a.Machine.Path(cli.ConfigDir)}
 		}
 		if err := errs.First(err, applyRoleSettings(config.Sources{Files: installed}, membership)); err != nil {
 			return err
@@ -43,8 +42,8 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent
 		return installService(a, cmd, files, given, membership)
 	}
 	if membership.Restore != "" && len(files) == 0 && !cmd.Flags().Changed("data-dir") &&
-		a.Machine.Exists(host.ConfigDir) {
-		files = []string{a.Machine.Path(host.ConfigDir)} // restore into the service's data directory
+		a.Machine.Exists(cli.ConfigDir) {
+		files = []string{a.Machine.Path(cli.ConfigDir)} // restore into the service's data directory
 	}
 	if err := applyRoleSettings(config.Sources{Files: files, Env: a.Getenv}, membership); err != nil {
 		return err
@@ -55,7 +54,7 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent
 		return err
 	}
 	if cfg.DataDir == "" {
-		src.Flags = append(src.Flags, config.Flag{Name: "data-dir", Value: host.DefaultDataDir})
+		src.Flags = append(src.Flags, config.Flag{Name: "data-dir", Value: cli.DefaultDataDir})
 	}
 	return runAgent(cmd.Context(), a, src, membership)
 }

@@ -17,14 +17,13 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/host/subprocess"
-	"github.com/drover-io/drover/internal/upgrade"
-	"github.com/drover-io/drover/internal/upgrade/selfupgrade"
+	"github.com/drover-io/drover/config"
+	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
+	"github.com/drover-io/drover/upgrade"
+	"github.com/drover-io/drover/upgrade/upgradenode"
 )
 
 const (
@@ -47,9 +46,9 @@ type (
 )
 
 // openInstaller returns the installer of an agent with the given configuration.
-func openInstaller(dataDir string, src config.Sources, member bool, log hclog.Logger) (*selfupgrade.Installer, error) {
+func openInstaller(dataDir string, src config.Sources, member bool, log hclog.Logger) (*upgradenode.Installer, error) {
 	req := validationRequest{Files: src.Files, Flags: src.Flags, Member: member}
-	return selfupgrade.Open(selfupgrade.Config{
+	return upgradenode.Open(upgradenode.Config{
 		DataDir: dataDir, Args: req.restartArgs(), Validate: req.validateWith, Logger: log.Named("upgrade"),
 	})
 }
@@ -112,7 +111,7 @@ func validateForUpgrade(a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	cfg.DataDir = cmp.Or(cfg.DataDir, a.Machine.Path(host.DefaultDataDir))
+	cfg.DataDir = cmp.Or(cfg.DataDir, a.Machine.Path(cli.DefaultDataDir))
 	if err := checkUpgradedCluster(cfg, req.Member); err != nil {
 		return err
 	}

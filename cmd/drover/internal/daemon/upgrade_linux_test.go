@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/feature"
+	"github.com/drover-io/drover/config"
 	st "github.com/drover-io/drover/internal/testing/statetest"
-	"github.com/drover-io/drover/internal/upgrade"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/upgrade"
 )
 
 func TestValidationRefusesAnOldCluster(t *testing.T) {

@@ -3,8 +3,8 @@ package early
 import (
 	"os"
 
-	"github.com/drover-io/drover/internal/task/execinit"
 	"github.com/drover-io/drover/runtime/containerd/companion"
+	"github.com/drover-io/drover/runtime/exec/execinit"
 )
 
 func init() {

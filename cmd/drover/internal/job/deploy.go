@@ -12,13 +12,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/cmd/drover/internal/builder"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/convert/buildinfo"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/jobfile"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -195,7 +195,7 @@ func (o *deployOptions) warnOfSharedService(
 			if s.ServiceName == o.Name && len(others) > 0 {
 				fmt.Fprintf(a.Err, "Warning: job %q already has a service named %q, so the two jobs share its "+
 					"connections. To keep them apart, run `%s` and choose another --name.\n", others[0], o.Name,
-					suggest.Command(undo, o.Namespace, o.Name))
+					wording.Command(undo, o.Namespace, o.Name))
 			}
 		}
 	}
@@ -276,7 +276,7 @@ func (o *deployOptions) register(
 		pins = append(all[0], o.pin.Unresolved(result.ChangedTask())...)
 	}
 
-	buildinfo.Write(result.Submission, result.Job, o.buildRecords())
+	origin.WriteBuilds(result.Submission, result.Job, o.buildRecords())
 	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
 		Job: result.Job, Submission: result.Submission, Pin: api.PinOff, EnforceIndex: true, JobModifyIndex: index,
 	}, api.WriteOptions{})
@@ -305,7 +305,7 @@ func (o *deployOptions) register(
 	}
 	if s := o.Settings; o.Job == nil && s.Volume != "" && s.VolumeReplicas == nil {
 		fmt.Fprintf(a.Out, "To keep a copy of the volume on another node, run: %s\n",
-			suggest.Command("deploy --name "+o.Name+" --volume-replicas 1", o.Namespace))
+			wording.Command("deploy --name "+o.Name+" --volume-replicas 1", o.Namespace))
 	}
 
 	if g := result.Job.Group(result.Group); g.RollsOut() {

@@ -12,11 +12,11 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/cmd/drover/internal/builder"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/convert/buildinfo"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,7 +31,7 @@ func (o *deployOptions) setSource(arg string) (name string, err error) {
 	switch {
 	case isFile && jobFileName.MatchString(arg), !isPath && strings.HasSuffix(arg, ".hcl"):
 		return "", fmt.Errorf("%s is a file, not an image or a directory\n  Run a job file with `drover job run "+
-			"%[2]s`, and a Compose file or manifest with `drover apply -f %[2]s`", arg, suggest.Quote(arg))
+			"%[2]s`, and a Compose file or manifest with `drover apply -f %[2]s`", arg, wording.ShellQuote(arg))
 	case arg == "" || portMapping.MatchString(arg):
 		return "", fmt.Errorf("%q is not an image: expected a name such as nginx:1.29", arg)
 	case !isPath:
@@ -61,7 +61,7 @@ func (o *deployOptions) setDirectory(arg string) (name string, err error) {
 	}
 	if b.Dockerfile == "" {
 		return "", fmt.Errorf("%s has no Dockerfile or Containerfile\n  Add one. To run the job files or the Compose "+
-			"project of a directory, use `drover apply -f %s`", b.Context, suggest.Quote(arg))
+			"project of a directory, use `drover apply -f %s`", b.Context, wording.ShellQuote(arg))
 	}
 
 	b.Image = o.image
@@ -96,7 +96,7 @@ func (o *deployOptions) checkProject(ctx context.Context, a *cli.App, draft *dep
 
 	group := o.Job.Group(draft.Group)
 	image, _ := group.Task(draft.Task).TaskImage()
-	built, _ := buildinfo.Find(o.Submission, image) // without a record, nothing is certain
+	built, _ := origin.FindBuild(o.Submission, image) // without a record, nothing is certain
 	same, foreign := built.Compare(o.build.Origin(ctx).Project)
 	if same {
 		return nil
@@ -121,8 +121,8 @@ func (o *deployOptions) checkProject(ctx context.Context, a *cli.App, draft *dep
 }
 
 // buildRecords returns the record of the new build, if there is one, and then those of the existing job.
-func (o *deployOptions) buildRecords() []buildinfo.Record {
-	records := buildinfo.All(o.Submission)
+func (o *deployOptions) buildRecords() []origin.Build {
+	records := origin.Builds(o.Submission)
 	if o.build == nil {
 		return records
 	}

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/convert/buildinfo"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/jobfile"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -67,7 +67,7 @@ func TestDirectoryReplacesOnlyItsOwnJob(t *testing.T) {
 	unrecorded := *built.Submission
 	first.build.Record = first.build.Origin(t.Context())
 	first.build.Record.Digest = "sha256:aaaaaaaaaaaa"
-	buildinfo.Write(built.Submission, built.Job, first.buildRecords())
+	origin.WriteBuilds(built.Submission, built.Job, first.buildRecords())
 
 	for line, want := range map[string][2]string{ // with and without a record
 		"./crm/backend":                   {"quiet", "warned"},

@@ -14,12 +14,11 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
-	"github.com/drover-io/drover/internal/sops"
 	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/jobspecs/jobfile"
+	"github.com/drover-io/drover/jobspecs/sops"
 )
 
 const maxEnvFileBytes = 1 << 20
@@ -70,7 +69,7 @@ func readEnvFile(in io.Reader, name string) ([]byte, error) {
 
 	text, err := io.ReadAll(io.LimitReader(in, maxEnvFileBytes+1))
 	if len(text) > maxEnvFileBytes {
-		return nil, fmt.Errorf("%s is larger than %s", name, humanize.Bytes(int64(maxEnvFileBytes)))
+		return nil, fmt.Errorf("%s is larger than %s", name, cli.Bytes(int64(maxEnvFileBytes)))
 	}
 	return text, err
 }
@@ -128,7 +127,7 @@ func (o *deployOptions) storeEnvValues(ctx context.Context, a *cli.App, c *api.C
 		return fmt.Errorf("the env file cannot be stored: %w", err)
 	}
 	o.Settings.EnvFile = &v.Path
-	fmt.Fprintf(a.Out, "Stored %s from %s.\n", humanize.Plural(len(o.envValues), "secret"),
+	fmt.Fprintf(a.Out, "Stored %s from %s.\n", cli.Plural(len(o.envValues), "secret"),
 		strings.Join(o.envFiles, ", "))
 	return nil
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -50,14 +49,14 @@ func newDeploymentList(a *cli.App) *cobra.Command {
 		Empty:      "No deployments found.",
 		Name:       func(d judgedDeployment) string { return d.ID },
 		Columns: []cli.Column[judgedDeployment]{
-			{Header: "ID", Cell: func(d judgedDeployment) string { return humanize.ShortID(d.ID, false) }},
+			{Header: "ID", Cell: func(d judgedDeployment) string { return cli.ShortID(d.ID, false) }},
 			{Header: "Job ID", Cell: func(d judgedDeployment) string { return d.JobID }},
 			{Header: "Job Version", Cell: func(d judgedDeployment) string {
 				return strconv.FormatUint(d.JobVersion, 10)
 			}},
 			{Header: "Status", Cell: func(d judgedDeployment) string { return d.Status }},
 			{Header: "Description", Cell: func(d judgedDeployment) string {
-				return humanize.OrDash(d.description())
+				return cli.OrDash(d.description())
 			}},
 		},
 	})
@@ -159,7 +158,7 @@ func deploymentToPromote(ctx context.Context, c *api.Client, noun, name string) 
 
 func writeDeployment(w io.Writer, d judgedDeployment) error {
 	if err := cli.WriteKeyValues(w, "ID", d.ID, "Job ID", d.JobID, "Job Version", strconv.FormatUint(d.JobVersion, 10),
-		"Status", d.Status, "Description", humanize.OrDash(d.description())); err != nil {
+		"Status", d.Status, "Description", cli.OrDash(d.description())); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "\nDeployed")
@@ -173,7 +172,7 @@ func writeDeploymentGroups(w io.Writer, d *api.DeploymentView) error {
 		g := d.TaskGroups[name]
 		deadline := "-"
 		if g.RequireProgressBy > 0 {
-			deadline = humanize.Time(g.RequireProgressBy)
+			deadline = cli.Time(g.RequireProgressBy)
 		}
 		rows = append(rows, []string{
 			name, formatPromoted(g), strconv.Itoa(g.DesiredTotal), strconv.Itoa(g.DesiredCanaries),

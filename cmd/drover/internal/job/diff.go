@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/jobchange"
+	"github.com/drover-io/drover/apply/jobchange"
 )
 
 // WritePlanned prints the settings that a plan for the parsed files changes.

@@ -13,10 +13,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/kubernetes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -135,7 +134,7 @@ func applyNamespace(job *state.Job, namespace string) error {
 func (f *FileOptions) arguments() []string {
 	var out []string
 	for _, name := range f.varFiles {
-		out = append(out, "--var-file", humanize.ShellQuote(name))
+		out = append(out, "--var-file", cli.ShellQuote(name))
 	}
 	for _, v := range f.vars {
 		out = append(out, "--var", f.quoteVar(v))
@@ -164,7 +163,7 @@ func (f *FileOptions) readSource(a *cli.App, path string) (src jobspecs.Source, 
 		return src, "", fmt.Errorf("%w\n  Run `drover job init` to create an example job file", err)
 	case err != nil && isDir(path):
 		return src, "", fmt.Errorf("%s is a directory\n  Use `drover apply -f %s` to run all job files in it",
-			path, humanize.ShellQuote(path))
+			path, cli.ShellQuote(path))
 	}
 	if path == "-" {
 		return jobspecs.Source{Name: "<stdin>", Data: data}, ".", err

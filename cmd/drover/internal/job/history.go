@@ -12,9 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/jobchange"
 	"github.com/drover-io/drover/state"
 )
 
@@ -119,16 +118,16 @@ func writeHistoryTable(w io.Writer, history []jobVersion) error {
 	var rows [][]string
 	for i, v := range history {
 		rows = append(rows, []string{strconv.FormatUint(v.Version, 10), strconv.FormatBool(i == 0 && !v.Stop),
-			humanize.Time(v.SubmitTime), groupCounts(v.Job), deploymentStatus(v.Job), versionReason(v.Job),
+			cli.Time(v.SubmitTime), groupCounts(v.Job), deploymentStatus(v.Job), versionReason(v.Job),
 			formatTag(v.Job)})
 		if hasSubmitter {
-			rows[i] = append(rows[i], humanize.OrDash(v.SubmittedBy))
+			rows[i] = append(rows[i], cli.OrDash(v.SubmittedBy))
 		}
 		if hasImages {
-			rows[i] = append(rows[i], humanize.OrDash(formatImages(v.Job)))
+			rows[i] = append(rows[i], cli.OrDash(formatImages(v.Job)))
 		}
 		if hasCommit {
-			rows[i] = append(rows[i], humanize.OrDash(v.Commit))
+			rows[i] = append(rows[i], cli.OrDash(v.Commit))
 		}
 	}
 	return cli.WriteTable(w, header, rows)
@@ -147,7 +146,7 @@ func writeHistory(w io.Writer, history []jobVersion, diffs, full bool) error {
 			optional = append(optional, "Commit", v.Commit)
 		}
 		if err := cli.WriteKeyValues(w, append([]string{
-			"Version", strconv.FormatUint(v.Version, 10), "Submit Date", humanize.Time(v.SubmitTime),
+			"Version", strconv.FormatUint(v.Version, 10), "Submit Date", cli.Time(v.SubmitTime),
 			"Groups", groupCounts(v.Job), "Deployment", deploymentStatus(v.Job), "Reason", versionReason(v.Job),
 			"Tag", formatTag(v.Job),
 		}, optional...)...); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs"
 )
 
@@ -37,7 +37,7 @@ func NewInitCommand(a *cli.App) *cobra.Command {
 			if err := f.Close(); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Wrote %s. Run it with:\n  %s\n", path, suggest.Command("job run", "", path))
+			fmt.Fprintf(a.Out, "Wrote %s. Run it with:\n  %s\n", path, wording.Command("job run", "", path))
 			return nil
 		},
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/termtext"
 	"github.com/drover-io/drover/state"
 )
@@ -87,7 +86,7 @@ func writeSource(a *cli.App, text *state.Submission) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(text.VariableFlags)) {
 		fmt.Fprintf(a.Err, "The job was submitted with --var %s\n",
-			humanize.ShellQuote(name+"="+text.VariableFlags[name]))
+			cli.ShellQuote(name+"="+text.VariableFlags[name]))
 	}
 	return nil
 }

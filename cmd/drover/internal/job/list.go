@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -42,7 +41,7 @@ func jobList(allNamespaces bool) cli.List[api.JobListItem] {
 				return formatJobStatus(withSleep(j.Status, j.JobSummary), j.Stop, queuedCount(j.JobSummary))
 			}},
 			{Header: "Submit Date", DropOrder: 1, Cell: func(j api.JobListItem) string {
-				return humanize.Time(j.SubmitTime)
+				return cli.Time(j.SubmitTime)
 			}},
 			{Header: "Version", Wide: true, Cell: func(j api.JobListItem) string {
 				return strconv.FormatUint(j.Version, 10)

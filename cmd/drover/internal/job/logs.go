@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -90,5 +90,5 @@ func explainEmptyLogs(ctx context.Context, c *api.Client, p *alloc.LinePrinter) 
 		return err
 	}
 	return fmt.Errorf("job %q has no running allocations\n  Use --all to include stopped allocations, or `%s` to see "+
-		"why none can be placed", req.JobID, suggest.Command("job why", req.Namespace, req.JobID))
+		"why none can be placed", req.JobID, wording.Command("job why", req.Namespace, req.JobID))
 }

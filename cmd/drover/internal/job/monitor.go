@@ -10,9 +10,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // MonitorOptions holds the flags of commands that change a job and then monitor its allocations.
@@ -84,7 +83,7 @@ func (f *MonitorOptions) newMonitor(
 
 // printAlreadyFinished reports that a job finished earlier and is not being run again.
 func printAlreadyFinished(a *cli.App, resp *api.JobRegisterResponse) {
-	fmt.Fprintf(a.Out, "The job already finished at %s. Run it again with: %s\n", humanize.Time(resp.FinishedAt),
+	fmt.Fprintf(a.Out, "The job already finished at %s. Run it again with: %s\n", cli.Time(resp.FinishedAt),
 		CommandLine(a, "start --force", resp.Namespace, resp.ID))
 }
 

@@ -8,9 +8,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 const (
@@ -100,7 +99,7 @@ func (m *versionMonitor) printBefore(ctx context.Context, r *state.Rollout) {
 		err = m.printBeforeRun(ctx, run)
 	}
 	if err != nil && b.finished {
-		_ = m.printf("Cannot read all of the command's output: %s. See: %s\n", humanize.BriefError(err),
+		_ = m.printf("Cannot read all of the command's output: %s. See: %s\n", cli.BriefError(err),
 			run.command("logs --all"))
 	}
 	if r.Before.Done {

@@ -12,10 +12,10 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/failfast"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/failfast"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // incidental matches what differs between replicas or attempts that fail for the same cause: IDs, addresses, times,

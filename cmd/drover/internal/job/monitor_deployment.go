@@ -10,10 +10,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // autoRevertWait is how long to wait for the leader to revert a failed version. The revert may never come, because
@@ -137,7 +136,7 @@ func (m *versionMonitor) describeHealthy() string {
 	if unresized > 0 {
 		counts = append(counts, fmt.Sprintf("%d with the previous limits", unresized))
 	}
-	summary := humanize.Plural(total+unresized, "healthy allocation")
+	summary := cli.Plural(total+unresized, "healthy allocation")
 	if len(counts) > 0 {
 		summary += " (" + strings.Join(counts, ", ") + ")"
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/failfast"
 )
 
 // followDownloads prints the progress of a preparation, and suspends the default timeout while a download advances.

@@ -11,9 +11,9 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/health/failfast"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/failfast"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // checkFaults returns the faults of the checks that an allocation waits for.

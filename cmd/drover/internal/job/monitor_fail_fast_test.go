@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/cause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 func TestOnlyALastingWrongListenerIsFatal(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // deadlineMargin is how far the default timeout extends past a healthy_deadline, so that the deadline rather than the

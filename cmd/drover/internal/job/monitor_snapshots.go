@@ -2,9 +2,8 @@ package job
 
 import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/backup/undoname"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // printSnapshots prints what has become of the snapshots of a rollout, which may be nil.
@@ -14,12 +13,12 @@ func (m *versionMonitor) printSnapshots(r *state.Rollout) {
 	}
 
 	for _, u := range r.Snapshots {
-		if undoname.IsComplete(u.Name) { // a restore has kept the replaced data, and is reported separately
+		if state.IsCompleteUndoName(u.Name) { // a restore has kept the replaced data, and is reported separately
 			continue
 		}
 
 		waits := !u.Taken() && u.Error == "" && !u.Waived
-		if waits || undoname.IsComplete(u.Name) { // a restore reports the snapshot of the contents that it replaces
+		if waits || state.IsCompleteUndoName(u.Name) { // a restore reports the snapshot of the contents that it replaces
 			continue
 		}
 		if text := cli.OneLine(verdict.OfSnapshot(u)); m.firstReport("snapshot "+u.Volume, text) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // stableAfter is how long an allocation must run before it counts as running. Most mistakes in a job file make a task

@@ -14,8 +14,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // serve returns a client of a server whose responses depend on the last element of the path.

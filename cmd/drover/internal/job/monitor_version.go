@@ -12,9 +12,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // versionMonitor monitors the allocations of one job version until they reach an outcome.
@@ -362,7 +361,7 @@ func (m *versionMonitor) finishBlocked(ctx context.Context, t state.VerdictCount
 	var sentences []string
 	if n := t.Outdated + min(t.Retained, t.Unplaced); n > 0 {
 		sentences = append(sentences, fmt.Sprintf("%s of an older version may keep running for now.",
-			humanize.Plural(n, "allocation")))
+			cli.Plural(n, "allocation")))
 	}
 	sentences = append(sentences, "The remaining allocations will be placed as soon as they fit. See: "+
 		m.command("why"))
@@ -406,7 +405,7 @@ func (m *versionMonitor) finishFailed(ctx context.Context, t state.VerdictCounts
 	if t.Outdated > 0 {
 		fmt.Fprintf(m.app.Out, "The job is still running %s of an older version. The update continues once the "+
 			"failed allocations recover.\n",
-			humanize.Plural(t.Outdated, "allocation"))
+			cli.Plural(t.Outdated, "allocation"))
 	}
 	hint := "Failed allocations are rescheduled according to the job's reschedule policy."
 	if batch && !m.reschedulesForever(failed) {

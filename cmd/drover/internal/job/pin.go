@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/jobchange"
 	"github.com/drover-io/drover/state"
 )
 

@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -146,16 +145,16 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 func (o *planOptions) runCommandLine(a *cli.App, path string, flags ...string) string {
 	args := append([]string{"drover", "job", "run"}, flags...)
 	if region := a.ExplicitRegion(); region != "" {
-		args = append(args, "--region", humanize.ShellQuote(region))
+		args = append(args, "--region", cli.ShellQuote(region))
 	}
 	if a.Address != "" {
-		args = append(args, "--address", humanize.ShellQuote(a.Address))
+		args = append(args, "--address", cli.ShellQuote(a.Address))
 	}
 	if a.Namespace != "" {
-		args = append(args, "--namespace", humanize.ShellQuote(a.Namespace))
+		args = append(args, "--namespace", cli.ShellQuote(a.Namespace))
 	}
 	args = slices.Concat(args, o.file.arguments(), o.pin.arguments(), o.preserve.arguments())
-	return strings.Join(append(args, humanize.ShellQuote(path)), " ")
+	return strings.Join(append(args, cli.ShellQuote(path)), " ")
 }
 
 func (o *planOptions) writePlan(w io.Writer, v *api.JobPlanResponse) error {
@@ -183,27 +182,27 @@ func (o *planOptions) writePlan(w io.Writer, v *api.JobPlanResponse) error {
 		}
 	}
 	for _, p := range v.Stops {
-		fmt.Fprintf(w, "  - stop   %s (%s) on %s: %s\n", p.Name, humanize.ShortID(p.AllocID, verbose), p.NodeName,
+		fmt.Fprintf(w, "  - stop   %s (%s) on %s: %s\n", p.Name, cli.ShortID(p.AllocID, verbose), p.NodeName,
 			p.Reason)
 	}
 	for _, p := range v.Placements {
 		fmt.Fprintf(w, "  + place  %s on %s: %s\n", p.Name, p.NodeName, p.Reason)
 	}
 	for _, p := range v.Preemptions {
-		fmt.Fprintf(w, "  ! preempt %s (%s) on %s for %s: priority %d, frees %s\n", p.Name, humanize.ShortID(p.AllocID,
+		fmt.Fprintf(w, "  ! preempt %s (%s) on %s for %s: priority %d, frees %s\n", p.Name, cli.ShortID(p.AllocID,
 			verbose),
 			p.NodeName, p.For, p.Priority, alloc.FormatResources(&p.Resources))
 	}
 	for _, p := range v.Later {
 		fmt.Fprintf(w, "  ~ later  %s (%s) on %s: %s, after the previous allocations are running\n",
-			p.Name, humanize.ShortID(p.AllocID, verbose), p.NodeName, p.Reason)
+			p.Name, cli.ShortID(p.AllocID, verbose), p.NodeName, p.Reason)
 	}
 	if err := writeNextRuns(w, v.NextRuns); err != nil {
 		return err
 	}
 	if v.FinishedAt != 0 {
 		fmt.Fprintf(w, "The job already finished at %s and would not run again without --force.\n",
-			humanize.Time(v.FinishedAt))
+			cli.Time(v.FinishedAt))
 	}
 	for _, warning := range v.Warnings {
 		fmt.Fprintln(w, "Warning:", warning)

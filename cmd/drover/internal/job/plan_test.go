@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/jobchange"
+	"github.com/drover-io/drover/apply/jobchange"
 )
 
 // TestDiffEscapesNewlines checks that a change to a multi-line value, such as a template, is printed on one line.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -56,7 +55,7 @@ func RequestedCopy(a *cli.App, job *state.Job) (*state.Job, error) {
 		return nil, fmt.Errorf("job %q has a multiregion block: deploy it with `drover job run`, or select one of its "+
 			"regions with --region", job.ID)
 	case i < 0:
-		return nil, fmt.Errorf("region %q is selected, but job %q lists only %s", name, job.ID, humanize.Join(all))
+		return nil, fmt.Errorf("region %q is selected, but job %q lists only %s", name, job.ID, cli.Join(all))
 	}
 
 	fmt.Fprintf(a.Err, "Using only region %s of job %q, because --region or DROVER_REGION selects it.\n", name, job.ID)
@@ -172,7 +171,7 @@ func readCopy(ctx context.Context, a *cli.App, region string, job *state.Job) co
 		s.Message = fmt.Sprintf("no response within %s", copyTimeout)
 		return s
 	case err != nil:
-		s.Message, _, _ = strings.Cut(humanize.BriefError(err), "\n")
+		s.Message, _, _ = strings.Cut(cli.BriefError(err), "\n")
 		return s
 	case view.Stop:
 		s.Status = copyStopped

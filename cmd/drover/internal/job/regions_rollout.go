@@ -11,9 +11,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // regionRollout is the deployment of a multiregion job in one region.

@@ -17,12 +17,11 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/failfast"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/failfast"
 )
 
 // restartOptions holds the flags of `job restart`.
@@ -152,14 +151,14 @@ func (r *Restarter) run(ctx context.Context) error {
 	}
 	if len(allocs) == 0 {
 		return fmt.Errorf("job %q has no matching running allocations; list them with `%s`",
-			r.Job.ID, suggest.Command("job allocs", r.Job.Namespace, r.Job.ID))
+			r.Job.ID, wording.Command("job allocs", r.Job.Namespace, r.Job.ID))
 	}
 
 	size, err := r.size(len(allocs))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.app.Out, "Restarting %s of job %q, %d at a time.\n", humanize.Plural(len(allocs), "allocation"),
+	fmt.Fprintf(r.app.Out, "Restarting %s of job %q, %d at a time.\n", cli.Plural(len(allocs), "allocation"),
 		r.Job.ID,
 		min(size, len(allocs)))
 	failed, done := 0, 0
@@ -182,14 +181,14 @@ func (r *Restarter) run(ctx context.Context) error {
 	}
 	if failed > 0 {
 		fmt.Fprintf(r.app.Out, "Finished after %.1f s; %s failed.\n",
-			time.Since(r.started).Seconds(), humanize.Plural(failed, "batch"))
+			time.Since(r.started).Seconds(), cli.Plural(failed, "batch"))
 		return cli.ExitCode(cli.ExitFailure)
 	}
 	if len(allocs) == 1 {
 		_, err = fmt.Fprintf(r.app.Out, "The allocation restarted after %.1f s.\n", time.Since(r.started).Seconds())
 		return err
 	}
-	_, err = fmt.Fprintf(r.app.Out, "All %s restarted after %.1f s.\n", humanize.Plural(len(allocs), "allocation"),
+	_, err = fmt.Fprintf(r.app.Out, "All %s restarted after %.1f s.\n", cli.Plural(len(allocs), "allocation"),
 		time.Since(r.started).Seconds())
 	return err
 }
@@ -216,10 +215,10 @@ func (r *Restarter) restartBatch(ctx context.Context, allocs []api.AllocListItem
 	_ = g.Wait() // errors are collected in errs
 	for i, x := range allocs {
 		if errs[i] != nil {
-			r.logf("%s  %s  %s", humanize.ShortID(x.ID, r.verbose), x.Name, humanize.BriefError(errs[i]))
-			errs[i] = fmt.Errorf("restart %s (%s): %w", x.Name, humanize.ShortID(x.ID, false), errs[i])
+			r.logf("%s  %s  %s", cli.ShortID(x.ID, r.verbose), x.Name, cli.BriefError(errs[i]))
+			errs[i] = fmt.Errorf("restart %s (%s): %w", x.Name, cli.ShortID(x.ID, false), errs[i])
 		} else {
-			r.logf("%s  %s  restarted", humanize.ShortID(x.ID, r.verbose), x.Name)
+			r.logf("%s  %s  restarted", cli.ShortID(x.ID, r.verbose), x.Name)
 		}
 	}
 	return errors.Join(errs...)
@@ -390,7 +389,7 @@ func (r *Restarter) waitUntilDone(ctx context.Context, pending func() (string, e
 		case ctx.Err() != nil:
 			return fmt.Errorf("not ready after %s: %s", r.timeout, last)
 		case errors.Is(err, api.ErrNoLeader), errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable):
-			last = humanize.BriefError(err)
+			last = cli.BriefError(err)
 		case err != nil || reason == "":
 			return err
 		default:

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/imageshare"
+	"github.com/drover-io/drover/api/imageshare"
 )
 
 // deployNewest has the cluster deploy the newest builds that the selected tasks ask for. It returns the allocations

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // selectAllocs returns the allocations to restart, sorted by dependencies, task group and index.

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/health/verdict"
-	"github.com/drover-io/drover/internal/jobchange"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 func newJobRevert(a *cli.App) *cobra.Command {

@@ -9,10 +9,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/snaprestore"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 const (
@@ -75,8 +74,8 @@ func (r *DataRevert) confirm(a *cli.App, plan *api.DataRevertResponse) error {
 	}
 
 	for _, v := range plan.Restore.Volumes {
-		fmt.Fprintf(a.Out, "Volume %q returns to snapshot %q of %s (%s).\n", v.Name, v.Snapshot, humanize.Time(v.Time),
-			humanize.Ago(v.Time, time.Now()))
+		fmt.Fprintf(a.Out, "Volume %q returns to snapshot %q of %s (%s).\n", v.Name, v.Snapshot, cli.Time(v.Time),
+			cli.Ago(v.Time, time.Now()))
 	}
 	for _, note := range plan.Notes {
 		fmt.Fprintln(a.Out, cli.OneLine(note))

@@ -11,8 +11,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -74,7 +73,7 @@ func groupRuns(l *cli.List[api.JobListItem]) {
 	}
 	if omitted > 0 {
 		l.Footer = func(w io.Writer) error {
-			_, err := fmt.Fprintf(w, "%s not shown; use -o wide to list all\n", humanize.Plural(omitted, "more run"))
+			_, err := fmt.Fprintf(w, "%s not shown; use -o wide to list all\n", cli.Plural(omitted, "more run"))
 			return err
 		}
 	}
@@ -119,7 +118,7 @@ func writeNextRuns(w io.Writer, runs []int64) error {
 func formatRunTimes(runs []int64) string {
 	var all []string
 	for _, at := range runs {
-		all = append(all, humanize.Time(at))
+		all = append(all, cli.Time(at))
 	}
 	return strings.Join(all, ", ")
 }
@@ -132,7 +131,7 @@ func printActiveRuns(a *cli.App, runs []api.JobListItem) error {
 		return nil
 	}
 	fmt.Fprintf(a.Out, "%s still active and will be allowed to finish. To stop active runs:\n",
-		humanize.Plural(len(active), "run"))
+		cli.Plural(len(active), "run"))
 	for _, j := range active[:min(len(active), maxListedRuns)] {
 		fmt.Fprintln(a.Out, " ", CommandLine(a, "stop", j.Namespace, j.ID))
 	}
@@ -165,7 +164,7 @@ func explainRuns(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, 
 	fmt.Fprintf(w, "Job %q starts runs and has no allocations itself. If a run started now:\n", job.ID)
 	for _, g := range e.Groups {
 		fmt.Fprintf(w, "Group %q: %d of %s could run an allocation\n", g.TaskGroup, g.NodesFeasible,
-			humanize.Plural(g.NodesEvaluated, "node"))
+			cli.Plural(g.NodesEvaluated, "node"))
 		if g.NodesFeasible == 0 {
 			alloc.WriteReasons(w, g.Reasons)
 			alloc.WriteSuggestions(w, g.Suggestions)
@@ -175,7 +174,7 @@ func explainRuns(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, 
 	if len(waiting) == 0 {
 		return nil
 	}
-	fmt.Fprintf(w, "%s cannot be placed. To see why:\n", humanize.Plural(len(waiting), "run"))
+	fmt.Fprintf(w, "%s cannot be placed. To see why:\n", cli.Plural(len(waiting), "run"))
 	for _, j := range waiting[:min(len(waiting), maxListedRuns)] {
 		fmt.Fprintln(w, " ", CommandLine(r.App, "why", j.Namespace, j.ID))
 	}
@@ -195,8 +194,8 @@ func listRuns(ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptio
 // scheduleFields returns the `job status` key/value pairs that are specific to periodic and parameterized jobs.
 func (st jobStatus) scheduleFields() []string {
 	if p := st.ParameterizedJob; p != nil {
-		return []string{"Payload", p.Payload, "Meta Required", humanize.OrDash(strings.Join(p.MetaRequired, ", ")),
-			"Meta Optional", humanize.OrDash(strings.Join(p.MetaOptional, ", "))}
+		return []string{"Payload", p.Payload, "Meta Required", cli.OrDash(strings.Join(p.MetaRequired, ", ")),
+			"Meta Optional", cli.OrDash(strings.Join(p.MetaOptional, ", "))}
 	}
 	p := st.Periodic
 	if p == nil {
@@ -210,14 +209,14 @@ func (st jobStatus) scheduleFields() []string {
 	if !p.Enabled {
 		schedule += ", disabled"
 	}
-	out := []string{"Schedule", schedule, "Next Runs", humanize.OrDash(formatRunTimes(st.NextRuns))}
+	out := []string{"Schedule", schedule, "Next Runs", cli.OrDash(formatRunTimes(st.NextRuns))}
 	if r := st.Runs; r != nil && r.Skipped {
 		reason := "an earlier run was still active"
 		if !p.ProhibitOverlap {
 			reason = fmt.Sprintf("%d earlier runs are waiting for capacity; see: %s",
-				state.MaxWaitingRuns, suggest.Command("job why", st.Namespace, st.ID))
+				state.MaxWaitingRuns, wording.Command("job why", st.Namespace, st.ID))
 		}
-		out = append(out, "Left Out", humanize.Time(r.Until*1e9)+", because "+reason)
+		out = append(out, "Left Out", cli.Time(r.Until*1e9)+", because "+reason)
 	}
 	return out
 }
@@ -237,7 +236,7 @@ func (st jobStatus) writeRuns(w io.Writer, all bool) error {
 	var rows [][]string
 	for _, j := range runs {
 		rows = append(rows, []string{j.ID, formatJobStatus(j.Status, j.Stop, queuedCount(j.JobSummary)),
-			humanize.Time(j.SubmitTime),
+			cli.Time(j.SubmitTime),
 			formatRunSummary(j.JobSummary)})
 	}
 	fmt.Fprintln(w, "\nRuns")
@@ -245,7 +244,7 @@ func (st jobStatus) writeRuns(w io.Writer, all bool) error {
 		return err
 	}
 	if omitted > 0 {
-		_, err := fmt.Fprintf(w, "%s not shown; use --all-allocs to list all\n", humanize.Plural(omitted, "older run"))
+		_, err := fmt.Fprintf(w, "%s not shown; use --all-allocs to list all\n", cli.Plural(omitted, "older run"))
 		return err
 	}
 	return nil
@@ -310,5 +309,5 @@ func formatRunSummary(s api.JobSummary) string {
 			out = append(out, fmt.Sprintf("%d %s", n, c.label))
 		}
 	}
-	return humanize.OrDash(strings.Join(out, ", "))
+	return cli.OrDash(strings.Join(out, ", "))
 }

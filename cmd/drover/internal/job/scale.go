@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // NewScaleCommand returns the `job scale` command.
@@ -102,8 +101,8 @@ func printOverride(a *cli.App, resp *api.JobRegisterResponse, args []string) {
 		direction = "above"
 	}
 	if len(args) == 3 {
-		resume += " " + humanize.ShellQuote(args[1])
+		resume += " " + cli.ShellQuote(args[1])
 	}
 	fmt.Fprintf(a.Out, "The autoscaler does not go %s %d until %s. Resume it earlier with: %s auto\n", direction,
-		o.Count, humanize.Time(o.Until), resume)
+		o.Count, cli.Time(o.Until), resume)
 }

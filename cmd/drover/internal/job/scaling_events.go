@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // scalingEvent is a scaling event as printed by `job scaling-events`.
@@ -65,7 +64,7 @@ func writeScalingEvents(w io.Writer, id string, events []scalingEvent) error {
 	var rows [][]string
 	for _, e := range events {
 		rows = append(rows, []string{e.TaskGroup, strconv.Itoa(e.Count), strconv.Itoa(e.PreviousCount),
-			humanize.Time(e.Time), cmp.Or(e.Actor, e.By), humanize.OrDash(e.Message)})
+			cli.Time(e.Time), cmp.Or(e.Actor, e.By), cli.OrDash(e.Message)})
 	}
 	return cli.WriteTable(w, "Task Group|Count|Previous|Date|By|Reason", rows)
 }

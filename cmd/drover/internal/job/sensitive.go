@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/jobchange"
+	"github.com/drover-io/drover/apply/jobchange"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -59,7 +59,7 @@ func (f *FileOptions) hideSensitive(changes []jobchange.Change) []jobchange.Chan
 func (f *FileOptions) quoteVar(assignment string) string {
 	name, _, _ := strings.Cut(assignment, "=")
 	if !slices.Contains(f.sensitiveNames, name) {
-		return humanize.ShellQuote(assignment)
+		return cli.ShellQuote(assignment)
 	}
 	return name + `="${` + strings.ToUpper(strings.ReplaceAll(name, "-", "_")) + `:?}"`
 }

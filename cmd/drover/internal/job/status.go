@@ -16,9 +16,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/problems"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -199,7 +198,7 @@ func runNoteFields(j *state.Job) []string {
 
 func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 	if err := cli.WriteKeyValues(w, append([]string{
-		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", humanize.Time(st.SubmitTime),
+		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", cli.Time(st.SubmitTime),
 		"Type", st.Type, "Priority", strconv.Itoa(st.Priority), "Node Pool", st.NodePool,
 		"Status", formatJobStatus(withSleep(st.Status, st.JobSummary), st.Stop, queuedCount(st.JobSummary)),
 		"Condition", formatCondition(st.JobSummary),
@@ -232,7 +231,7 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 		return err
 	}
 	if b := st.Blocked; b != nil {
-		fmt.Fprintf(w, "\nNot placed since %s: %s\n", humanize.Time(b.Since), b.Reason)
+		fmt.Fprintf(w, "\nNot placed since %s: %s\n", cli.Time(b.Since), b.Reason)
 		if st.Explanation != nil {
 			for _, g := range st.Explanation.Groups {
 				for _, reason := range g.Waits {
@@ -242,7 +241,7 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 				alloc.WriteSuggestions(w, g.Suggestions[:min(len(g.Suggestions), maxSuggested)])
 			}
 		}
-		fmt.Fprintf(w, "  See: %s\n", suggest.Command("job why", st.Namespace, st.ID))
+		fmt.Fprintf(w, "  See: %s\n", wording.Command("job why", st.Namespace, st.ID))
 	}
 	if st.Stop {
 		return nil
@@ -284,7 +283,7 @@ func (st jobStatus) writeAllocs(w io.Writer, o StatusOptions) error {
 	}
 	if omitted > 0 {
 		_, err := fmt.Fprintf(w, "%s not shown; use --all-allocs to list all\n",
-			humanize.Plural(omitted, "replaced allocation"))
+			cli.Plural(omitted, "replaced allocation"))
 		return err
 	}
 	return nil
@@ -323,21 +322,21 @@ func writeFailed(w io.Writer, failed []api.AllocListItem, last *alloc.Crash) {
 		}
 		shown++
 		if shown > alloc.MaxReasons {
-			fmt.Fprintf(w, "  and more allocations that failed for %s\n", humanize.Plural(len(byReason),
+			fmt.Fprintf(w, "  and more allocations that failed for %s\n", cli.Plural(len(byReason),
 				"other reason"))
 			break
 		}
 		delete(byReason, x.ClientDescription)
 		reason := cmp.Or(alloc.SimplifyCheckNames(x.ClientDescription), "no reason reported")
-		fmt.Fprintf(w, "  %s (%s) on %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName, reason)
+		fmt.Fprintf(w, "  %s (%s) on %s: %s\n", x.Name, cli.ShortID(x.ID, false), x.NodeName, reason)
 		if others := names[1:]; len(others) > 0 {
-			fmt.Fprintf(w, "    same failure: %s\n", humanize.Names(others))
+			fmt.Fprintf(w, "    same failure: %s\n", cli.JoinNames(others))
 		}
 	}
 	last.Print(w)
-	id := humanize.ShortID(failed[0].ID, false)
-	fmt.Fprintf(w, "  See: %s\n  Logs: %s\n", suggest.Command("alloc status", failed[0].Namespace, id),
-		suggest.Command("alloc logs --stderr", failed[0].Namespace, id))
+	id := cli.ShortID(failed[0].ID, false)
+	fmt.Fprintf(w, "  See: %s\n  Logs: %s\n", wording.Command("alloc status", failed[0].Namespace, id),
+		wording.Command("alloc logs --stderr", failed[0].Namespace, id))
 }
 
 // withoutReplaced returns allocs without the terminal allocations that were replaced, and the number omitted.

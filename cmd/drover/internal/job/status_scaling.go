@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,12 +39,12 @@ func (st jobStatus) writeScaling(w io.Writer) error {
 			if o.Ceiling {
 				bound = "at most"
 			}
-			pairs = append(pairs, "Override", fmt.Sprintf("%s %d until %s", bound, o.Count, humanize.Time(o.Until)))
+			pairs = append(pairs, "Override", fmt.Sprintf("%s %d until %s", bound, o.Count, cli.Time(o.Until)))
 		}
 		if i := slices.IndexFunc(g.Events, func(e api.ScalingEvent) bool { return e.Resize == nil }); i >= 0 {
 			e := g.Events[i]
 			pairs = append(pairs, "Last Change", fmt.Sprintf("from %d to %d at %s: %s", e.PreviousCount, e.Count,
-				humanize.Time(e.Time), cmp.Or(e.Message, "by "+cmp.Or(e.Actor, "a user"))))
+				cli.Time(e.Time), cmp.Or(e.Message, "by "+cmp.Or(e.Actor, "a user"))))
 		}
 		if err := cli.WriteKeyValues(w, pairs...); err != nil {
 			return err

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,7 +30,7 @@ func withSleep(status string, s api.JobSummary) string {
 	case status == state.JobStatusRunning && sumGroups(s, func(g api.GroupSummary) int { return g.Wanted }) == 0:
 		return "sleeping"
 	default:
-		return fmt.Sprintf("%s (%s sleeping)", status, humanize.Plural(n, "group"))
+		return fmt.Sprintf("%s (%s sleeping)", status, cli.Plural(n, "group"))
 	}
 }
 
@@ -50,7 +49,7 @@ func writeSleeping(ctx context.Context, r *cli.Query, c *api.Client, q api.Query
 		}
 	}
 	if len(names) > 0 {
-		_, err = fmt.Fprintf(r.App.Out, "Sleeping until a request arrives: %s\n", humanize.Names(names))
+		_, err = fmt.Fprintf(r.App.Out, "Sleeping until a request arrives: %s\n", cli.JoinNames(names))
 	}
 	return err
 }

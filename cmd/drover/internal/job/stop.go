@@ -12,8 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -183,7 +182,7 @@ func (w *jobWatcher) waitForStop(ctx context.Context) error {
 		w.printAllocs(allocs)
 		switch {
 		case active > 0 || w.lastIndex < w.changeIndex:
-			w.progress(fmt.Sprintf("%s still running", humanize.Plural(active, "allocation")))
+			w.progress(fmt.Sprintf("%s still running", cli.Plural(active, "allocation")))
 		case len(unreachable) > 0:
 			return w.printUnconfirmed(ctx, unreachable)
 		default:
@@ -211,7 +210,7 @@ func (w *jobWatcher) printPurged(ctx context.Context) error {
 			if err != nil && !cli.IsNotFound(err) {
 				return w.printf("The job was deleted after %.1f s. Cannot check whether node %s confirmed the stop: "+
 					"%s\n",
-					w.elapsed(), x.NodeName, humanize.BriefError(err))
+					w.elapsed(), x.NodeName, cli.BriefError(err))
 			}
 			nodeUp[x.NodeID] = err == nil && n.Status != state.NodeStatusDown
 		}
@@ -239,7 +238,7 @@ func (w *jobWatcher) printUnconfirmed(ctx context.Context, allocs []api.AllocLis
 		noun, name = "nodes", "NODE"
 	}
 	text := fmt.Sprintf("%s may still be running on unreachable %s %s, and will stop on reconnection.\n",
-		humanize.Plural(len(allocs), "allocation"), noun, strings.Join(nodes, ", "))
+		cli.Plural(len(allocs), "allocation"), noun, strings.Join(nodes, ", "))
 
 	// A removed node holds no claims, and a running one may have taken its name.
 	mayClaim := func(x api.AllocListItem) bool {
@@ -249,7 +248,7 @@ func (w *jobWatcher) printUnconfirmed(ctx context.Context, allocs []api.AllocLis
 	mounts := slices.ContainsFunc(w.job.TaskGroups, func(g state.TaskGroup) bool { return g.MountsVolumes() })
 	if mounts && slices.ContainsFunc(allocs, mayClaim) {
 		text += "  Volumes remain claimed until then. If the node is powered off, release them with: " +
-			suggest.Command("node lost", "", name) + "\n"
+			wording.Command("node lost", "", name) + "\n"
 	}
 	return w.printf("%s", text)
 }

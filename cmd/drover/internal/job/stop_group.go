@@ -7,14 +7,13 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // stopGroup scales a group to 0.
 func (f *MonitorOptions) stopGroup(ctx context.Context, a *cli.App, c *api.Client, job api.JobListItem,
 	group string) error {
 	return f.setCount(ctx, a, c, job, group, 0, fmt.Sprintf("Stopping group %q. Start it with: %s --group %s", group,
-		CommandLine(a, "start", job.Namespace, job.ID), humanize.ShellQuote(group)))
+		CommandLine(a, "start", job.Namespace, job.ID), cli.ShellQuote(group)))
 }
 
 // startGroup gives a group without allocations the count that it last had, or 1 if no version has one.
@@ -53,7 +52,7 @@ func (f *MonitorOptions) setCount(ctx context.Context, a *cli.App, c *api.Client
 	}
 	if g := stored.Group(group); g != nil && g.Scaling != nil {
 		return fmt.Errorf("group %q has a scaling block, so its count is not stored in the job's versions; use: %s",
-			group, CommandLine(a, "scale", job.Namespace, job.ID)+" "+humanize.ShellQuote(group)+" COUNT")
+			group, CommandLine(a, "scale", job.Namespace, job.ID)+" "+cli.ShellQuote(group)+" COUNT")
 	}
 
 	started := time.Now()

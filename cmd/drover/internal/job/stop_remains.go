@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/jobfile"
 	"github.com/drover-io/drover/state"
 )
 
@@ -28,7 +28,7 @@ func (o *stopOptions) remains(ctx context.Context, c *api.Client, j *state.Job) 
 	}
 	if len(volumes) > 0 && !o.volumes { // planVolumeDeletion has named them
 		lines = append(lines, fmt.Sprintf("Its volumes are kept: %s. To delete one with its data, run: %s",
-			strings.Join(volumes, ", "), suggest.Command("volume delete", j.Namespace, "NAME")))
+			strings.Join(volumes, ", "), wording.Command("volume delete", j.Namespace, "NAME")))
 	}
 
 	isImported := func(t state.Task) bool {
@@ -47,7 +47,7 @@ func (o *stopOptions) remains(ctx context.Context, c *api.Client, j *state.Job) 
 	// They may have the only password to the job's volumes.
 	if jobfile.ReadsEnvFile(j) {
 		lines = append(lines, "The values of its env files are kept. To delete them, run: "+
-			suggest.Command("var purge --prefix", j.Namespace, deploy.EnvFilePrefix(j.ID)))
+			wording.Command("var purge --prefix", j.Namespace, deploy.EnvFilePrefix(j.ID)))
 	}
 	return lines
 }

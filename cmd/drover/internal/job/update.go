@@ -11,8 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -90,9 +89,9 @@ func writeNewerImages(w io.Writer, newer []state.NewerImage) {
 	fmt.Fprintln(w, "\nNewer Images")
 	for _, n := range newer {
 		fmt.Fprintf(w, "  %s (%s => %s) since %s; update: %s\n", n.Image, state.ShortDigest(n.Digest),
-			state.ShortDigest(n.Newest), humanize.Time(n.Since), cli.FormatImageUpdate(n))
+			state.ShortDigest(n.Newest), cli.Time(n.Since), cli.FormatImageUpdate(n))
 	}
 	if slices.ContainsFunc(newer, func(n state.NewerImage) bool { return n.Error == "" }) {
-		fmt.Fprintf(w, "  To update now: %s\n", suggest.Command("job update", newer[0].Namespace, newer[0].JobID))
+		fmt.Fprintf(w, "  To update now: %s\n", wording.Command("job update", newer[0].Namespace, newer[0].JobID))
 	}
 }

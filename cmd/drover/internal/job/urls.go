@@ -12,8 +12,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/ingress/entrypoint"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/entrypoint"
 )
 
 const (

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -44,10 +43,10 @@ network because of the cluster's default network mode.`,
 				fmt.Fprintln(a.Err, "Warning:", warning)
 			}
 			return s.Print(a.Out, job, func(w io.Writer) error {
-				groups := humanize.Plural(len(job.TaskGroups), "group")
+				groups := cli.Plural(len(job.TaskGroups), "group")
 				size := formatSize(job)
 				if copies != nil {
-					size = humanize.Join(cli.Names(copies, func(c *state.Job) string {
+					size = cli.Join(cli.Names(copies, func(c *state.Job) string {
 						return formatSize(c) + " in " + c.Region
 					}))
 				}
@@ -67,7 +66,7 @@ func formatSize(job *state.Job) string {
 	if state.OnEveryNode(job.Type) {
 		return "on every eligible node"
 	}
-	return humanize.Plural(totalCount(job), "allocation")
+	return cli.Plural(totalCount(job), "allocation")
 }
 
 // defaultsTimeout limits how long validation waits for the cluster, which is optional.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -61,7 +60,7 @@ func versionOf(versions []*state.Job, id string, want versionName) (*state.Job, 
 	if len(stored) == 0 {
 		return nil, errors.New("the job has no stored versions")
 	}
-	return nil, fmt.Errorf("job %[2]q has no version %[1]s; stored versions: %[3]s", want, id, humanize.Join(stored))
+	return nil, fmt.Errorf("job %[2]q has no version %[1]s; stored versions: %[3]s", want, id, cli.Join(stored))
 }
 
 // findVersion fetches the versions of a job and returns the one that matches want.

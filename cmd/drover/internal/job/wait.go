@@ -12,10 +12,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/health/verdict"
-	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // waitGoals returns the states that `job wait` can wait for.
@@ -53,7 +52,7 @@ Exit codes:
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if !slices.Contains(waitGoals(), goal) {
-				suggestion := nearest.Name(goal, waitGoals())
+				suggestion := wording.Nearest(goal, waitGoals())
 				if suggestion != "" {
 					suggestion = "; did you mean " + suggestion + "?"
 				}
@@ -137,7 +136,7 @@ func (w *waiter) unconfirmedSuffix(allocs []api.AllocListItem) string {
 	if lost == 0 || w.goal != "stopped" && w.goal != "dead" {
 		return ""
 	}
-	return fmt.Sprintf(", but %s on unreachable nodes may still be running", humanize.Plural(lost, "allocation"))
+	return fmt.Sprintf(", but %s on unreachable nodes may still be running", cli.Plural(lost, "allocation"))
 }
 
 // fail reports that the job did not reach the state and returns the error or exit code for the command.

@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 func TestWaitForHealthyFailsAfterARollback(t *testing.T) {

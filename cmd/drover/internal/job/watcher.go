@@ -12,11 +12,10 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/health/verdict"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status/verdict"
 )
 
 // errTimeout is returned when the monitoring deadline has passed.
@@ -187,7 +186,7 @@ func (w *jobWatcher) retry(ctx context.Context, err error) error {
 	w.lastIndex = 0
 	if w.failingSince.IsZero() {
 		w.failingSince = time.Now()
-		_ = w.printf("  %5.1fs  %s; retrying\n", w.elapsed(), humanize.BriefError(err))
+		_ = w.printf("  %5.1fs  %s; retrying\n", w.elapsed(), cli.BriefError(err))
 	}
 	if time.Since(w.failingSince) > cli.RetryTimeout {
 		return err
@@ -269,7 +268,7 @@ func (w *jobWatcher) printAllocs(allocs []api.AllocListItem) {
 }
 
 func (w *jobWatcher) printAllocLine(x api.AllocListItem, text string) {
-	_ = w.printf("  %5.1fs  %s  %s  %s\n", w.elapsed(), humanize.ShortID(x.ID, w.verbose), w.shortName(x.Name), text)
+	_ = w.printf("  %5.1fs  %s  %s  %s\n", w.elapsed(), cli.ShortID(x.ID, w.verbose), w.shortName(x.Name), text)
 }
 
 // shortName omits the group from an allocation's name if the job, or its parent, has the same name: "shop[0]".
@@ -298,7 +297,7 @@ func describeAlloc(x api.AllocListItem) string {
 	case state.ClientPending:
 		if n := len(x.PreemptedAllocations); n > 0 {
 			return fmt.Sprintf("placed on %s, preempting %s of lower priority: %s", x.NodeName,
-				humanize.Plural(n, "allocation"), alloc.FormatIDs(x.PreemptedAllocations, false))
+				cli.Plural(n, "allocation"), alloc.FormatIDs(x.PreemptedAllocations, false))
 		}
 		return "placed on " + x.NodeName
 	case state.ClientLost:

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/problems"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -84,7 +84,7 @@ func writePlacement(ctx context.Context, r *cli.Query, c *api.Client, w io.Write
 		return explainRuns(ctx, r, c, w, j, e)
 	case isFinished(j):
 		fmt.Fprintf(w, "Job %q has finished. Run it again with: %s\n", j.ID,
-			suggest.Command("job start --force", j.Namespace, j.ID))
+			wording.Command("job start --force", j.Namespace, j.ID))
 	case j.Status == state.JobStatusDead && condition.Code == state.JobHasFailed:
 		fmt.Fprintf(w, "Job %q has failed.\nCondition: %s\n", j.ID, cli.OneLine(condition.Summary))
 	default:

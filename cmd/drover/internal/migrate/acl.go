@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/auth/acl"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/nomadacl"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -126,7 +125,7 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 	if err := want.Validate(); err != nil {
 		return nil, err
 	}
-	for _, gain := range nomadacl.Gains(&want) {
+	for _, gain := range acl.GainsOverNomad(&want) {
 		o.note("%s", gain)
 	}
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
@@ -280,7 +280,7 @@ func (h history) describe(newest *nomadVersion, d nomadDeployment) string {
 	}
 	running := "no allocation serves"
 	if len(versions) > 0 {
-		running = "the allocations run " + humanize.Join(distinct(versions))
+		running = "the allocations run " + cli.Join(distinct(versions))
 	}
 	return fmt.Sprintf("version %d %s, and %s", newest.Version, progress, running)
 }

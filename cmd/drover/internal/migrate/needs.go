@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -168,7 +167,7 @@ func (m *migration) checkBatch(ctx context.Context, jobs []api.ApplyJob) error {
 	for i, problem := range res.Errors[:min(len(jobs), len(res.Errors))] {
 		job := jobs[i].Job
 		if problem != "" { // each job has been accepted on its own
-			m.need(state.Prerequisite{Kind: needConflict, Summary: humanize.UpperFirst(problem) + ".",
+			m.need(state.Prerequisite{Kind: needConflict, Summary: cli.UpperFirst(problem) + ".",
 				Jobs: []state.JobKey{{Namespace: job.Namespace, ID: job.ID}}})
 		}
 	}
@@ -207,7 +206,7 @@ func (m *migration) checkVariables(ctx context.Context, job *state.Job) (err err
 			p.Summary = fmt.Sprintf("Variable %q is missing in namespace %s. If it is a Vault secret or a Consul key, "+
 				"copy it with `drover var import`.", v.Path, v.Namespace)
 		case len(items) > 0:
-			p.Summary = fmt.Sprintf("Variable %q in namespace %s lacks %s.", v.Path, v.Namespace, humanize.Join(items))
+			p.Summary = fmt.Sprintf("Variable %q in namespace %s lacks %s.", v.Path, v.Namespace, cli.Join(items))
 		default:
 			continue
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -137,7 +136,7 @@ func (r *report) writeTables(w io.Writer) error {
 	var others, jobs [][]string
 	for _, o := range r.Objects {
 		if o.Kind != kindJob {
-			others = append(others, []string{o.Kind, humanize.OrDash(o.Namespace), o.Name, o.Result})
+			others = append(others, []string{o.Kind, cli.OrDash(o.Namespace), o.Name, o.Result})
 			continue
 		}
 		count, total := "-", 0
@@ -145,7 +144,7 @@ func (r *report) writeTables(w io.Writer) error {
 			total += n
 			count = strconv.Itoa(total)
 		}
-		jobs = append(jobs, []string{o.Name, o.Namespace, o.Type, o.NomadStatus, count, humanize.YesNo(o.HasSource),
+		jobs = append(jobs, []string{o.Name, o.Namespace, o.Type, o.NomadStatus, count, cli.YesNo(o.HasSource),
 			o.Result})
 	}
 	fmt.Fprintln(w)
@@ -207,7 +206,7 @@ func (r *report) summary() []string {
 			totals = append(totals, fmt.Sprintf("%d %s", n, result[1]))
 		}
 	}
-	lines := []string{fmt.Sprintf("%s: %s.", humanize.Plural(len(r.Objects), "object"), strings.Join(totals, ", "))}
+	lines := []string{fmt.Sprintf("%s: %s.", cli.Plural(len(r.Objects), "object"), strings.Join(totals, ", "))}
 	switch {
 	case r.Complete:
 	case r.Applied:

@@ -14,8 +14,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -158,7 +158,7 @@ func (s *storage) volumeNeeds(j *nomadJob, g *state.TaskGroup, r state.VolumeReq
 	case r.Named():
 		return advice("The data of Docker volume %q is on %s, and Drover does not read Docker's volumes. Before you "+
 			"start the job, copy its directory (see `docker volume inspect`) into a volume of that name with %s.",
-			name, onClients(used), suggest.Inline("volume import", j.Namespace, name))
+			name, onClients(used), wording.InlineCommand("volume import", j.Namespace, name))
 	case slices.ContainsFunc(existing, func(v api.VolumeView) bool { return v.CSI != nil }):
 		return nil
 	}
@@ -258,7 +258,7 @@ func (s *storage) uncertainty(name string, used, holders, declaring []string) []
 func duplicates(existing []api.VolumeView, holders []string) (needs []state.Prerequisite) {
 	for _, v := range existing {
 		nodes := without(append([]string{v.NodeName}, v.NodeNames...), []string{""})
-		remedy := "delete it with " + suggest.Inline("volume delete", v.Namespace, v.Name)
+		remedy := "delete it with " + wording.InlineCommand("volume delete", v.Namespace, v.Name)
 		if v.Type == api.VolumeTypeHost {
 			nodes, remedy = without(nodes, holders), "remove its host_volume block there"
 			if len(nodes) == 0 {
@@ -268,7 +268,7 @@ func duplicates(existing []api.VolumeView, holders []string) (needs []state.Prer
 
 		where := ""
 		if len(nodes) > 0 {
-			where = " on " + humanize.Join(nodes)
+			where = " on " + cli.Join(nodes)
 		}
 		needs = append(needs, advice("Warning: duplicate volume name. Drover has another volume %q (type %s)%s, so "+
 			"the job can run without its data from Nomad. Unless that volume has the data, %s.",
@@ -299,7 +299,7 @@ func (s *storage) sharing(namespace, name string, existing []api.VolumeView) []s
 		return nil
 	}
 	return advice("Namespace %s uses volume %q too, and a volume has one owner in Drover. Once that namespace owns "+
-		"it, run %s.", owner, name, suggest.Inline("volume share --with "+suggest.Quote(namespace), owner, name))
+		"it, run %s.", owner, name, wording.InlineCommand("volume share --with "+wording.ShellQuote(namespace), owner, name))
 }
 
 // inVolumesOption reports whether a task's volumes option has a named volume. Without a volume_driver, Nomad resolves
@@ -341,7 +341,7 @@ func directoryNeeds(g *state.TaskGroup, used []string) (needs []state.Prerequisi
 	if paths = slices.DeleteFunc(paths, holdsNoData); len(paths) > 0 {
 		needs = append(needs, advice("Group %q mounts %s from %s. Other nodes lack that data, so start the job only "+
 			"after the move, with a constraint on ${node.unique.name}.",
-			g.Name, humanize.Join(distinct(paths)), onClients(used))...)
+			g.Name, cli.Join(distinct(paths)), onClients(used))...)
 	}
 	return needs
 }
@@ -360,7 +360,7 @@ func onClients(names []string) string {
 	case 1:
 		return "Nomad client " + names[0]
 	}
-	return "Nomad clients " + humanize.Join(names)
+	return "Nomad clients " + cli.Join(names)
 }
 
 // without returns the distinct names that are not excluded.

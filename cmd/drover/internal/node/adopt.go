@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/host/machineid"
+	"github.com/drover-io/drover/nodes/machineid"
 )
 
 func newNodeAdopt(a *cli.App) *cobra.Command {

@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -52,13 +51,13 @@ which nodes. If fewer than --count fit, show which resources are missing.`,
 }
 
 func writeCapacity(w io.Writer, r *state.Room) error {
-	fmt.Fprintf(w, "The cluster has capacity for %s, on %d of %s.\n", humanize.Plural(r.Fit, "allocation"),
+	fmt.Fprintf(w, "The cluster has capacity for %s, on %d of %s.\n", cli.Plural(r.Fit, "allocation"),
 		r.NodesFeasible,
-		humanize.Plural(r.NodesEvaluated, "node"))
+		cli.Plural(r.NodesEvaluated, "node"))
 	if len(r.Nodes) > 0 {
 		var rows [][]string
 		for _, n := range r.Nodes {
-			rows = append(rows, []string{n.NodeName, humanize.ShortID(n.NodeID, false), strconv.Itoa(n.Fit),
+			rows = append(rows, []string{n.NodeName, cli.ShortID(n.NodeID, false), strconv.Itoa(n.Fit),
 				n.LimitedBy})
 		}
 		fmt.Fprintln(w)
@@ -66,16 +65,16 @@ func writeCapacity(w io.Writer, r *state.Room) error {
 			return err
 		}
 		if omitted := r.NodesFeasible - len(r.Nodes); omitted > 0 {
-			fmt.Fprintf(w, "%s not shown\n", humanize.Plural(omitted, "node"))
+			fmt.Fprintf(w, "%s not shown\n", cli.Plural(omitted, "node"))
 		}
 	}
 	if r.Fit >= r.Count {
 		return nil
 	}
-	fmt.Fprintf(w, "\n%s cannot be placed\n", humanize.Plural(r.Count-r.Fit, "allocation"))
+	fmt.Fprintf(w, "\n%s cannot be placed\n", cli.Plural(r.Count-r.Fit, "allocation"))
 	alloc.WriteReasons(w, r.Reasons)
 	if m := r.NearestMiss; m != nil {
-		fmt.Fprintf(w, "  closest node: %s (%s)\n", m.NodeName, humanize.ShortID(m.NodeID, false))
+		fmt.Fprintf(w, "  closest node: %s (%s)\n", m.NodeName, cli.ShortID(m.NodeID, false))
 		for _, f := range m.Failed {
 			fmt.Fprintf(w, "    %s\n", f)
 		}

@@ -8,8 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/task/cpulist"
+	"github.com/drover-io/drover/internal/values"
 )
 
 // resourceRows returns a table row with the allocated and total amount of each resource of a node.
@@ -21,8 +20,8 @@ func resourceRows(n *api.NodeView) [][]string {
 		{"Disk", fmt.Sprintf("%d MiB", u.DiskMB), fmt.Sprintf("%d MiB", r.DiskMB)},
 	}
 	if len(r.Cores) > 0 {
-		rows = append(rows, []string{"Cores", humanize.OrDash(cpulist.Format(u.Cores)),
-			fmt.Sprintf("%s at %d MHz", cpulist.Format(r.Cores), r.MHzPerCore)})
+		rows = append(rows, []string{"Cores", cli.OrDash(values.FormatCPUList(u.Cores)),
+			fmt.Sprintf("%s at %d MHz", values.FormatCPUList(r.Cores), r.MHzPerCore)})
 	}
 	return rows
 }
@@ -54,9 +53,9 @@ func writeDevices(w io.Writer, n *api.NodeView, verbose bool) error {
 			total = "shared"
 		}
 		row := []string{d.ID(), fmt.Sprintf("%d", len(allocated)), total,
-			humanize.OrDash(strings.Join(unhealthy, "; "))}
+			cli.OrDash(strings.Join(unhealthy, "; "))}
 		if verbose {
-			row = append(row, strings.Join(all, " "), humanize.OrDash(joinPairs(d.Attributes)))
+			row = append(row, strings.Join(all, " "), cli.OrDash(joinPairs(d.Attributes)))
 		}
 		rows = append(rows, row)
 	}

@@ -11,9 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/sentence"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -86,7 +84,7 @@ copy of a volume on the node. --dry-run predicts that, with the same exit code.`
 }
 
 func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api.NodeListItem) error {
-	label := fmt.Sprintf("%s (%s)", n.Name, humanize.ShortID(n.ID, false))
+	label := fmt.Sprintf("%s (%s)", n.Name, cli.ShortID(n.ID, false))
 	switch {
 	case d.dryRun:
 		plan, err := c.PlanDrain(ctx, n.ID, api.DrainSpec{IgnoreSystemJobs: d.ignoreSystem})
@@ -133,7 +131,7 @@ func (d *drainOptions) follow(ctx context.Context, a *cli.App, c *api.Client, n 
 	err := monitor.Wait(ctx)
 	if ctx.Err() != nil {
 		_, err := fmt.Fprintf(a.Out, "Detached; the drain continues. To monitor it: %s\n",
-			suggest.Command("node drain --monitor", "", n.Name))
+			wording.Command("node drain --monitor", "", n.Name))
 		return err
 	}
 	if err == nil {
@@ -148,7 +146,7 @@ func (d *drainOptions) follow(ctx context.Context, a *cli.App, c *api.Client, n 
 		outcome = "is running only system jobs"
 	}
 	_, err = fmt.Fprintf(a.Out, "Node %s %s after %.1f s. To allow new allocations: %s\n", n.Name, outcome,
-		time.Since(started).Seconds(), suggest.Command("node eligibility --enable", "", n.Name))
+		time.Since(started).Seconds(), wording.Command("node eligibility --enable", "", n.Name))
 	monitor.warnUnplaced(ctx)
 	PrintRemoveHint(a, n.Name)
 	return err
@@ -156,7 +154,7 @@ func (d *drainOptions) follow(ctx context.Context, a *cli.App, c *api.Client, n 
 
 func (d *drainOptions) start(ctx context.Context, a *cli.App, c *api.Client, n api.NodeListItem, label string) error {
 	spec := &api.DrainSpec{Deadline: d.deadline, IgnoreSystemJobs: d.ignoreSystem}
-	deadlineText := "allocations that remain after " + sentence.Duration(d.deadline) + " will be stopped"
+	deadlineText := "allocations that remain after " + wording.Duration(d.deadline) + " will be stopped"
 	switch {
 	case d.force:
 		if !d.yes {
@@ -193,9 +191,9 @@ func formatDrain(d *state.Drain) string {
 	if d == nil {
 		return "false"
 	}
-	text := "since " + humanize.Time(d.StartedAt) + ", no deadline"
+	text := "since " + cli.Time(d.StartedAt) + ", no deadline"
 	if d.Deadline > 0 {
-		text = "since " + humanize.Time(d.StartedAt) + ", deadline " + humanize.Time(d.Deadline)
+		text = "since " + cli.Time(d.StartedAt) + ", deadline " + cli.Time(d.Deadline)
 	}
 	if d.Meta["message"] != "" {
 		text += ": " + cli.OneLine(d.Meta["message"])

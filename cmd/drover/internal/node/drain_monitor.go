@@ -12,10 +12,9 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -48,7 +47,7 @@ func (m *DrainMonitor) Wait(ctx context.Context) error {
 			return err
 		case m.failingSince.IsZero():
 			m.failingSince = time.Now()
-			m.printOnce("  " + humanize.BriefError(err) + "; retrying")
+			m.printOnce("  " + cli.BriefError(err) + "; retrying")
 		case time.Since(m.failingSince) > cli.RetryTimeout:
 			return err
 		}
@@ -86,7 +85,7 @@ func (m *DrainMonitor) poll(ctx context.Context) (done bool, err error) {
 	case n.Drain:
 		reason, err := m.explainBlocked(ctx, n)
 		if err == nil && len(m.Remaining) > 0 {
-			m.printOnce(fmt.Sprintf("  %s remaining: %s%s", humanize.Plural(len(m.Remaining), "allocation"),
+			m.printOnce(fmt.Sprintf("  %s remaining: %s%s", cli.Plural(len(m.Remaining), "allocation"),
 				AllocNames(m.Remaining), reason))
 		}
 		return false, err
@@ -94,7 +93,7 @@ func (m *DrainMonitor) poll(ctx context.Context) (done bool, err error) {
 		return true, abortedDrainError(ctx, m.Client, m.Node)
 	case n.Eligibility == state.NodeEligible || len(m.Remaining) > 0:
 		return true, fmt.Errorf("the drain of node %s was canceled with %s remaining", n.Name,
-			humanize.Plural(len(m.Remaining), "allocation"))
+			cli.Plural(len(m.Remaining), "allocation"))
 	}
 	return true, nil
 }
@@ -134,7 +133,7 @@ func (m *DrainMonitor) printOnce(line string) {
 func (m *DrainMonitor) explainBlocked(ctx context.Context, n *api.NodeView) (string, error) {
 	if n.Status == state.NodeStatusDisconnected {
 		return fmt.Sprintf("\n    %s is unreachable: its agent will stop the allocations when it reconnects\n    If "+
-			"the node is permanently lost: %s", n.Name, suggest.Command("node remove", "", n.Name)), nil
+			"the node is permanently lost: %s", n.Name, wording.Command("node remove", "", n.Name)), nil
 	}
 	var out strings.Builder
 	seen := map[state.JobKey]bool{}
@@ -166,10 +165,10 @@ func (m *DrainMonitor) explainBlocked(ctx context.Context, n *api.NodeView) (str
 	if out.Len() > 0 {
 		deadlineText := "There is no deadline"
 		if n.Node.Drain != nil && n.Node.Drain.Deadline > 0 {
-			deadlineText = "They will be stopped at " + humanize.Time(n.Node.Drain.Deadline)
+			deadlineText = "They will be stopped at " + cli.Time(n.Node.Drain.Deadline)
 		}
 		fmt.Fprintf(&out, "\n    %s; to stop them now: %s", deadlineText,
-			suggest.Command("node drain --force", "", n.Name))
+			wording.Command("node drain --force", "", n.Name))
 	}
 	return out.String(), nil
 }

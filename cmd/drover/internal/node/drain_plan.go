@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,7 +16,7 @@ import (
 func writeDrainPlan(w io.Writer, p *state.DrainPlan) error {
 	if len(p.Allocs) == 0 && len(p.Remaining) > 0 {
 		_, err := fmt.Fprintf(w, "Node %s has no allocations. A drain would move %s.\n", p.NodeName,
-			humanize.Plural(len(p.Remaining)-len(p.Left), "volume"))
+			cli.Plural(len(p.Remaining)-len(p.Left), "volume"))
 		return err
 	}
 	if len(p.Allocs) == 0 {
@@ -26,7 +25,7 @@ func writeDrainPlan(w io.Writer, p *state.DrainPlan) error {
 	}
 	var rows [][]string
 	for _, s := range p.Allocs {
-		rows = append(rows, []string{s.Name, humanize.ShortID(s.AllocID, false), formatDrainStep(&s)})
+		rows = append(rows, []string{s.Name, cli.ShortID(s.AllocID, false), formatDrainStep(&s)})
 	}
 	return cli.WriteTable(w, "Allocation|ID|What Happens", rows)
 }
@@ -53,7 +52,7 @@ func formatDrainStep(s *state.DrainStep) string {
 func warnAboutLeftovers(ctx context.Context, a *cli.App, c *api.Client, nodeID string, spec api.DrainSpec) {
 	plan, err := c.PlanDrain(ctx, nodeID, spec)
 	if err != nil {
-		fmt.Fprintf(a.Err, "Warning: cannot predict the result of the drain: %s\n", humanize.BriefError(err))
+		fmt.Fprintf(a.Err, "Warning: cannot predict the result of the drain: %s\n", cli.BriefError(err))
 		return
 	}
 
@@ -118,10 +117,10 @@ func leftoverError(prefix string, all []state.DrainLeftover) error {
 
 	var parts []string
 	if n := counts[state.LeftService]; n > 0 {
-		parts = append(parts, humanize.Plural(n, "service")+" down")
+		parts = append(parts, cli.Plural(n, "service")+" down")
 	}
 	if n := counts[state.LeftVolume]; n > 0 {
-		parts = append(parts, "the only copy of "+humanize.Plural(n, "volume")+" behind")
+		parts = append(parts, "the only copy of "+cli.Plural(n, "volume")+" behind")
 	}
 	if len(parts) == 0 {
 		return nil

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,7 +34,7 @@ func newNodeEligibility(a *cli.App) *cobra.Command {
 			if _, err := c.SetEligibility(cmd.Context(), n.ID, want, api.WriteOptions{}); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Node %s (%s) is now %s.\n", n.Name, humanize.ShortID(n.ID, false), want)
+			fmt.Fprintf(a.Out, "Node %s (%s) is now %s.\n", n.Name, cli.ShortID(n.ID, false), want)
 			return nil
 		},
 		ValidArgsFunction: a.CompleteNodes,

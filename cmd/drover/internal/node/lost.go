@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -42,7 +41,7 @@ a network file system can get a second writer.` + RemoveHelp,
 				return err
 			}
 			fmt.Fprintf(a.Out, "Marked node %s (%s) as lost; its allocations will be replaced.\n",
-				n.Name, humanize.ShortID(n.ID, false))
+				n.Name, cli.ShortID(n.ID, false))
 			PrintRemoveHint(a, n.Name)
 			return nil
 		},

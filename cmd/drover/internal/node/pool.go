@@ -11,8 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 func newNodePool(a *cli.App) *cobra.Command {
@@ -41,7 +40,7 @@ func newPoolList(a *cli.App) *cobra.Command {
 			{Header: "Name", Cell: func(p api.NodePoolView) string { return p.Name }},
 			{Header: "Nodes", Cell: func(p api.NodePoolView) string { return strconv.Itoa(p.Nodes) }},
 			{Header: "Jobs", Cell: func(p api.NodePoolView) string { return strconv.Itoa(p.Jobs) }},
-			{Header: "Description", Cell: func(p api.NodePoolView) string { return humanize.OrDash(p.Description) }},
+			{Header: "Description", Cell: func(p api.NodePoolView) string { return cli.OrDash(p.Description) }},
 		},
 	})
 }
@@ -80,7 +79,7 @@ func writePool(w io.Writer, p *api.NodePoolView) error {
 		}
 	}
 	if err := cli.WriteKeyValues(w,
-		"Name", p.Name, "Description", humanize.OrDash(p.Description), "Nodes", strconv.Itoa(p.Nodes),
+		"Name", p.Name, "Description", cli.OrDash(p.Description), "Nodes", strconv.Itoa(p.Nodes),
 		"Jobs", strconv.Itoa(p.Jobs), "Scheduler Algorithm", algorithm, "Memory Oversubscription", memory,
 	); err != nil || len(p.Meta) == 0 {
 		return err
@@ -212,7 +211,7 @@ func newPoolInit(a *cli.App) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("write %s: %w", path, err)
 			}
-			fmt.Fprintf(a.Out, "Wrote %s. Apply it with:\n  %s\n", path, suggest.Command("node pool apply", "", path))
+			fmt.Fprintf(a.Out, "Wrote %s. Apply it with:\n  %s\n", path, wording.Command("node pool apply", "", path))
 			return nil
 		},
 	}

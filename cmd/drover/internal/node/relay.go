@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newNodeRelay(a *cli.App) *cobra.Command {
@@ -37,7 +36,7 @@ func newNodeRelay(a *cli.App) *cobra.Command {
 			if disable {
 				result = "not approved"
 			}
-			fmt.Fprintf(a.Out, "Node %s (%s) is %s as a relay.\n", n.Name, humanize.ShortID(n.ID, false), result)
+			fmt.Fprintf(a.Out, "Node %s (%s) is %s as a relay.\n", n.Name, cli.ShortID(n.ID, false), result)
 			return nil
 		},
 		ValidArgsFunction: a.CompleteNodes,

@@ -12,10 +12,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/sentence"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 const (
@@ -82,7 +80,7 @@ func (r *remover) run(ctx context.Context, name string) (err error) {
 	switch {
 	case errors.Is(err, api.ErrNoLeader):
 		return fmt.Errorf("cannot remove %s: %s\n  Removing a node requires a quorum. Bring a server back or, if the "+
-			"quorum is lost permanently, run: drover operator recover", name, humanize.BriefError(err))
+			"quorum is lost permanently, run: drover operator recover", name, cli.BriefError(err))
 	case err != nil:
 		return err
 	case r.plan.Refusal != nil:
@@ -157,11 +155,11 @@ func (r *remover) remove(ctx context.Context) error {
 			return err
 		case status.Removed && status.Pending != lastPending:
 			lastPending = status.Pending
-			fmt.Fprintf(r.Err, "%s.\n", humanize.UpperFirst(lastPending))
+			fmt.Fprintf(r.Err, "%s.\n", cli.UpperFirst(lastPending))
 		}
 		if time.Since(start) > removalTimeout {
 			return errors.Join(fmt.Errorf("timed out after %s: %s; see `drover operator ca status`",
-				sentence.Duration(removalTimeout), cmp.Or(lastPending, "the removal is not confirmed")), err)
+				wording.Duration(removalTimeout), cmp.Or(lastPending, "the removal is not confirmed")), err)
 		}
 		if err := pause.For(ctx, removalPollInterval); err != nil {
 			return err
@@ -197,7 +195,7 @@ func (r *remover) status(ctx context.Context) (api.RemovalStatus, error) {
 // PrintRemoveHint suggests `node remove` from a command that performs only one step of a removal.
 func PrintRemoveHint(a *cli.App, name string) {
 	fmt.Fprintf(a.Err, "To remove a node from the cluster permanently, in one step: %s\n",
-		suggest.Command("node remove", "", name))
+		wording.Command("node remove", "", name))
 }
 
 // RemoveHelp is appended to the help of commands that perform only one step of a removal.

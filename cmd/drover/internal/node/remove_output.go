@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,7 +36,7 @@ func (r *remover) writePlan(w io.Writer, steps []state.DrainStep) error {
 	}
 	lines = append(lines, "Its agent stops its tasks and exits, now or when it next reaches a server.")
 	lines = append(lines, volumeLines(p, r.shouldDrain())...)
-	_, err := fmt.Fprintf(w, "Removing %s (%s; %s, %s):\n  %s\n", p.Name, humanize.ShortID(p.NodeID, false), role,
+	_, err := fmt.Fprintf(w, "Removing %s (%s; %s, %s):\n  %s\n", p.Name, cli.ShortID(p.NodeID, false), role,
 		status,
 		strings.Join(lines, "\n  "))
 	return err
@@ -51,10 +51,10 @@ func (r *remover) allocationLines(steps []state.DrainStep) []string {
 	case !r.shouldDrain():
 		return []string{fmt.Sprintf("Without a drain, the cluster replaces the node's %s immediately and releases "+
 			"its volume claims. "+
-			"Power the node off first if it may still write to a shared volume.", humanize.Plural(p.Allocations,
+			"Power the node off first if it may still write to a shared volume.", cli.Plural(p.Allocations,
 			"allocation"))}
 	}
-	lines := []string{fmt.Sprintf("It is drained first, for at most %s:", sentence.Duration(r.deadline))}
+	lines := []string{fmt.Sprintf("It is drained first, for at most %s:", wording.Duration(r.deadline))}
 	for _, s := range steps[:min(len(steps), maxListed)] {
 		action := formatDrainStep(&s)
 		if s.Does == state.DrainNoRoom && s.AllocID != "" {
@@ -91,7 +91,7 @@ func volumeLines(p *api.RemovalPlan, drains bool) (lines []string) {
 	if len(pooled) > 0 {
 		lines = append(lines, fmt.Sprintf("It has the only copy of data in %s. The drain moves each volume that "+
 			"another node can take. Whatever remains, such as lost-... snapshots, is lost with the node:",
-			humanize.Plural(len(pooled), "pool volume")))
+			cli.Plural(len(pooled), "pool volume")))
 		lines = append(lines, pooled...)
 	}
 	n := len(lost) + p.HiddenVolumes
@@ -99,7 +99,7 @@ func volumeLines(p *api.RemovalPlan, drains bool) (lines []string) {
 		return lines
 	}
 	lines = append(lines, fmt.Sprintf("Warning: it has the only copy of %s. Jobs that need this data cannot run:",
-		humanize.Plural(n, "volume")))
+		cli.Plural(n, "volume")))
 	for _, v := range lost {
 		line := fmt.Sprintf("  %s (namespace %s)", v.Name, v.Namespace)
 		if v.Type == api.VolumeTypeCreated && p.Reachable {
@@ -115,7 +115,7 @@ func volumeLines(p *api.RemovalPlan, drains bool) (lines []string) {
 
 // writeRemoved reports a completed removal and the remaining steps for the operator.
 func writeRemoved(w io.Writer, p *api.RemovalPlan, repeated bool) error {
-	label := fmt.Sprintf("%s (%s)", p.Name, humanize.ShortID(p.NodeID, false))
+	label := fmt.Sprintf("%s (%s)", p.Name, cli.ShortID(p.NodeID, false))
 	switch {
 	case repeated:
 		fmt.Fprintf(w, "Node %s is already removed.\n", label)
@@ -142,7 +142,7 @@ func writeExposed(w io.Writer, p *api.RemovalPlan) {
 			"rotate --distrust\n  drover operator keyring rotate\n  drover operator recovery-code --rotate\n")
 	}
 	if n := len(p.Variables) + p.HiddenVariables; n > 0 {
-		fmt.Fprintf(w, "The node could read %s. If it was stolen, change the values:\n", humanize.Plural(n, "variable"))
+		fmt.Fprintf(w, "The node could read %s. If it was stolen, change the values:\n", cli.Plural(n, "variable"))
 	}
 	for _, v := range p.Variables {
 		fmt.Fprintf(w, "  %s (namespace %s)\n", v.Path, v.Namespace)
@@ -153,7 +153,7 @@ func writeExposed(w io.Writer, p *api.RemovalPlan) {
 
 	if n := len(p.Logins) + p.HiddenLogins; n > 0 {
 		fmt.Fprintf(w, "The node could read %s. If it was stolen, change the passwords and log in again:\n",
-			humanize.Plural(n, "registry login"))
+			cli.Plural(n, "registry login"))
 	}
 	for _, l := range p.Logins {
 		fmt.Fprintf(w, "  %s at %s (namespace %s)\n", l.Username, l.Host, l.Namespace)

@@ -12,9 +12,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/network/site"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/site"
 )
 
 // NewSiteCommand returns the `site` command.
@@ -97,7 +96,7 @@ func writeSiteDetails(w io.Writer, m *state.SiteMap) error {
 		if p.Fault != "" {
 			status += " (" + strings.NewReplacer("_", " ", "wireguard", "WireGuard").Replace(string(p.Fault)) + ")"
 		}
-		rows = append(rows, []string{p.A + ", " + p.B, humanize.OrDash(p.Relay), status})
+		rows = append(rows, []string{p.A + ", " + p.B, cli.OrDash(p.Relay), status})
 	}
 	if len(rows) > 0 {
 		fmt.Fprintln(w, "\nPod Network")
@@ -123,7 +122,7 @@ func SiteColumns[T any](items []T, location func(T) site.Location) []cli.Column[
 	return []cli.Column[T]{
 		{Header: "Site", Cell: func(x T) string { return site.Name(location(x).Site) }},
 		{Header: "Public Address", DropOrder: 1, Cell: func(x T) string {
-			return humanize.OrDash(location(x).PublicAddress)
+			return cli.OrDash(location(x).PublicAddress)
 		}},
 	}
 }
@@ -138,7 +137,7 @@ func siteFields(n *state.Node) []string {
 		return nil
 	}
 
-	fields := []string{"Site", site.Name(n.Site), "Public Address", humanize.OrDash(n.PublicAddress)}
+	fields := []string{"Site", site.Name(n.Site), "Public Address", cli.OrDash(n.PublicAddress)}
 	if n.Relay {
 		fields = append(fields, "Relay", "approved")
 	}

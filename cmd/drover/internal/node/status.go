@@ -14,9 +14,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/health/nodeattr"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // StatusOptions selects how much detail is printed about nodes.
@@ -78,18 +77,18 @@ func nodeList(o StatusOptions) cli.List[api.NodeListItem] {
 		Empty: "No nodes. Start an agent with --client, or client { enabled = true }.",
 		Name:  func(n api.NodeListItem) string { return n.ID },
 		Columns: []cli.Column[api.NodeListItem]{
-			{Header: "ID", Cell: func(n api.NodeListItem) string { return humanize.ShortID(n.ID, o.verbose) }},
+			{Header: "ID", Cell: func(n api.NodeListItem) string { return cli.ShortID(n.ID, o.verbose) }},
 			{Header: "Node Pool", DropOrder: 2, Cell: func(n api.NodeListItem) string { return n.NodePool }},
 			{Header: "DC", DropOrder: 1, Cell: func(n api.NodeListItem) string { return n.Datacenter }},
 			{Header: "Name", Cell: func(n api.NodeListItem) string { return n.Name }},
 			{Header: "Class", DropOrder: 3, Cell: func(n api.NodeListItem) string {
-				return humanize.OrDash(n.NodeClass)
+				return cli.OrDash(n.NodeClass)
 			}},
 			{Header: "Address", Wide: !o.verbose, Cell: func(n api.NodeListItem) string { return n.Address }},
 			{Header: "Version", Wide: !o.verbose, Cell: func(n api.NodeListItem) string {
-				return humanize.OrDash(n.Version)
+				return cli.OrDash(n.Version)
 			}},
-			{Header: "OS", Wide: !o.os, Cell: func(n api.NodeListItem) string { return humanize.OrDash(n.OS) }},
+			{Header: "OS", Wide: !o.os, Cell: func(n api.NodeListItem) string { return cli.OrDash(n.OS) }},
 			{Header: "Drain", Cell: func(n api.NodeListItem) string { return strconv.FormatBool(n.Drain) }},
 			{Header: "Eligibility", Cell: func(n api.NodeListItem) string { return n.SchedulingEligibility }},
 			{Header: "Status", Cell: func(n api.NodeListItem) string { return n.Status }},
@@ -138,7 +137,7 @@ func listNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 // roleColumns returns the last columns of the node list.
 func roleColumns(roles map[string]string, withAddress bool) []cli.Column[api.NodeListItem] {
 	columns := []cli.Column[api.NodeListItem]{
-		{Header: "Role", Cell: func(n api.NodeListItem) string { return humanize.OrDash(roles[n.ID]) }},
+		{Header: "Role", Cell: func(n api.NodeListItem) string { return cli.OrDash(roles[n.ID]) }},
 		{Header: "Address", Cell: func(n api.NodeListItem) string { return n.Address }},
 	}
 	if !withAddress {
@@ -249,8 +248,8 @@ func writeNode(w io.Writer, n *api.NodeView, o StatusOptions) error {
 		status += " (" + n.StatusDescription + ")"
 	}
 	fields := []string{
-		"ID", humanize.ShortID(n.ID, o.verbose), "Name", n.Name, "Node Pool", n.NodePool, "Class",
-		humanize.OrDash(n.NodeClass),
+		"ID", cli.ShortID(n.ID, o.verbose), "Name", n.Name, "Node Pool", n.NodePool, "Class",
+		cli.OrDash(n.NodeClass),
 		"DC", n.Datacenter, "Drain", formatDrain(n.Node.Drain), "Eligibility", n.Eligibility, "Status", status,
 		"Address", n.HostIP, "API", n.HTTPAddr,
 	}
@@ -276,7 +275,7 @@ func writeNode(w io.Writer, n *api.NodeView, o StatusOptions) error {
 	for _, name := range cli.SortedKeys(n.Drivers) {
 		d := n.Drivers[name]
 		rows = append(rows, []string{name, strconv.FormatBool(d.Detected), strconv.FormatBool(d.Healthy),
-			humanize.OrDash(d.HealthDescription)})
+			cli.OrDash(d.HealthDescription)})
 	}
 	if err := cli.WriteTable(w, "Driver|Detected|Healthy|Message", rows); err != nil {
 		return err
@@ -301,12 +300,12 @@ func writeNode(w io.Writer, n *api.NodeView, o StatusOptions) error {
 func writeHost(w io.Writer, h *api.HostStats) error {
 	fmt.Fprintln(w, "\nHost")
 	return cli.WriteKeyValues(w,
-		"CPU", fmt.Sprintf("%.1f %% of %s", h.CPUPercent, humanize.Plural(h.Cores, "core")),
+		"CPU", fmt.Sprintf("%.1f %% of %s", h.CPUPercent, cli.Plural(h.Cores, "core")),
 		"Load", fmt.Sprintf("%.2f %.2f %.2f", h.Load1, h.Load5, h.Load15),
 		"Memory", mebibytes(h.MemUsed, h.MemTotal),
 		"Disk", mebibytes(h.DiskUsed, h.DiskTotal)+" at "+h.DiskPath,
 		"Up", (time.Duration(h.Uptime) * time.Second).String(),
-		"Agent", fmt.Sprintf("%d MiB, %s", h.AgentRSS>>20, humanize.Plural(h.Goroutines, "goroutine")),
+		"Agent", fmt.Sprintf("%d MiB, %s", h.AgentRSS>>20, cli.Plural(h.Goroutines, "goroutine")),
 	)
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -56,7 +55,7 @@ func ShowWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) err
 
 func writeNodeWhy(w io.Writer, e *state.NodeExplanation) error {
 	if err := cli.WriteKeyValues(w,
-		"ID", humanize.ShortID(e.NodeID, false), "Name", e.NodeName, "Status", e.Status,
+		"ID", cli.ShortID(e.NodeID, false), "Name", e.NodeName, "Status", e.Status,
 		"Eligibility", e.SchedulingEligibility,
 	); err != nil {
 		return err
@@ -86,7 +85,7 @@ func writeNodeWhy(w io.Writer, e *state.NodeExplanation) error {
 		fmt.Fprintln(w, "\nNo jobs.")
 	}
 	if e.LeftOut > 0 {
-		_, err := fmt.Fprintf(w, "%s not shown: too many to check in one request\n", humanize.Plural(e.LeftOut,
+		_, err := fmt.Fprintf(w, "%s not shown: too many to check in one request\n", cli.Plural(e.LeftOut,
 			"group"))
 		return err
 	}

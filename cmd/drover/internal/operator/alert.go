@@ -15,7 +15,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // NewAlertCommand returns the alert command.
@@ -162,7 +161,7 @@ func newAlertList(a *cli.App) *cobra.Command {
 				Columns: []cli.Column[api.Alert]{
 					{Header: "Name", Cell: func(x api.Alert) string { return x.Name }},
 					{Header: "Namespace", Cell: func(x api.Alert) string {
-						return humanize.OrDash(x.Subject.Namespace)
+						return cli.OrDash(x.Subject.Namespace)
 					}},
 					{Header: "Status", Cell: func(x api.Alert) string { return x.Status }},
 					{Header: "Delivery", Cell: func(x api.Alert) string { return x.Delivery }},

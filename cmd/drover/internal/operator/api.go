@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // apiOptions holds the flags of `operator api`.
@@ -168,14 +167,14 @@ func curlLine(req *http.Request, data string) string {
 				words = append(words, "-H", `"`+name+`: $DROVER_TOKEN"`)
 				continue
 			}
-			words = append(words, "-H", humanize.ShellQuote(name+": "+v))
+			words = append(words, "-H", cli.ShellQuote(name+": "+v))
 		}
 	}
 	if req.Body != nil && data != "" {
 		if data == "-" {
 			data = "@-"
 		}
-		words = append(words, "--data-binary", humanize.ShellQuote(data))
+		words = append(words, "--data-binary", cli.ShellQuote(data))
 	}
-	return strings.Join(append(words, humanize.ShellQuote(req.URL.String())), " ")
+	return strings.Join(append(words, cli.ShellQuote(req.URL.String())), " ")
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -75,10 +74,10 @@ func newCAStatus(a *cli.App) *cobra.Command {
 				v.Waiting = nil // a node that has just joined does not indicate a rotation
 			}
 			return s.Print(a.Out, v, func(w io.Writer) error {
-				return cli.WriteKeyValues(w, "Secure", humanize.YesNo(v.Secured), "Members", strconv.Itoa(v.Members),
+				return cli.WriteKeyValues(w, "Secure", cli.YesNo(v.Secured), "Members", strconv.Itoa(v.Members),
 					"New Keys", describeKeysStep(v.Step),
-					"Waiting For", humanize.OrDash(strings.Join(nodeNames(v.Waiting), ", ")),
-					"Without Keys", humanize.OrDash(strings.Join(nodeNames(v.Absent), ", ")))
+					"Waiting For", cli.OrDash(strings.Join(nodeNames(v.Waiting), ", ")),
+					"Without Keys", cli.OrDash(strings.Join(nodeNames(v.Absent), ", ")))
 			})
 		}),
 	}

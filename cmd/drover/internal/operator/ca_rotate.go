@@ -9,11 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/trust"
 )
 
 func newCARotate(a *cli.App) *cobra.Command {
@@ -83,7 +82,7 @@ func (r *rotation) run(ctx context.Context, req api.RotateRequest, yes bool) err
 	if req.Distrust {
 		fmt.Fprint(a.Err, distrustWarning)
 		if down := r.withDownNodes(ctx, nil); len(down) > 0 {
-			fmt.Fprintf(a.Err, "Nodes that are down will have to join again: %s.\n", humanize.Join(nodeNames(down)))
+			fmt.Fprintf(a.Err, "Nodes that are down will have to join again: %s.\n", cli.Join(nodeNames(down)))
 		}
 		if !yes {
 			if err := a.Confirm("Rotate the CA?"); err != nil {
@@ -132,14 +131,14 @@ func (r *rotation) withDownNodes(ctx context.Context, skipped []api.KeysNode) []
 // rotationResult returns a message that states how many members have the new keys, and what happens to the others.
 func rotationResult(members int, skipped []api.KeysNode, distrust bool) string {
 	if len(skipped) == 0 {
-		return fmt.Sprintf("Rotated the keys of %s.\n", humanize.Plural(members, "member"))
+		return fmt.Sprintf("Rotated the keys of %s.\n", cli.Plural(members, "member"))
 	}
 	next := "Each receives the new keys when it reconnects."
 	if distrust {
 		next = "Each must join again, with a new invitation: drover invite"
 	}
 	return fmt.Sprintf("Rotated the keys of %d of %s. Skipped because they are down: %s.\n%s\n",
-		max(members-len(skipped), 0), humanize.Plural(members, "member"), humanize.Join(nodeNames(skipped)), next)
+		max(members-len(skipped), 0), cli.Plural(members, "member"), cli.Join(nodeNames(skipped)), next)
 }
 
 // trustCurrentCAs makes this command, and all local contexts of the cluster, trust the CAs that the cluster currently

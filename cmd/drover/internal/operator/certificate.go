@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
-	"github.com/drover-io/drover/internal/ingress/rule"
+	"github.com/drover-io/drover/state/rule"
 )
 
 func newOperatorCertificate(a *cli.App) *cobra.Command {

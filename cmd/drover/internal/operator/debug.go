@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // debugOptions holds the flags of `operator debug`.
@@ -95,11 +94,11 @@ func (o debugOptions) run(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	fmt.Fprintf(a.Out, "Wrote %s (%d KiB): %s from %s.\n", path, (size+1023)/1024, humanize.Plural(b.files, "file"),
-		humanize.Plural(g.reached, "agent"))
+	fmt.Fprintf(a.Out, "Wrote %s (%d KiB): %s from %s.\n", path, (size+1023)/1024, cli.Plural(b.files, "file"),
+		cli.Plural(g.reached, "agent"))
 	if n := len(b.errs); n > 0 {
 		fmt.Fprintf(a.Out, "%s could not be collected, see errors.txt in the archive. First error: %s\n",
-			humanize.Plural(n, "item"), cli.FirstLine(b.errs[0]))
+			cli.Plural(n, "item"), cli.FirstLine(b.errs[0]))
 	}
 	return nil
 }

@@ -11,8 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 const (
@@ -88,7 +87,7 @@ func (g *bundleCollector) selectMembers(members []api.Member) []api.Member {
 
 	selected := map[string]bool{}
 	for _, word := range g.agents {
-		found := nearest.Matches(word, members, func(m api.Member) (string, string) { return m.ID, m.Name })
+		found := wording.Matches(word, members, func(m api.Member) (string, string) { return m.ID, m.Name })
 		switch len(found) {
 		case 0:
 			g.bundle.recordError("agents/"+word, fmt.Errorf("no agent matches %q", word))
@@ -122,7 +121,7 @@ func (g *bundleCollector) collectJobSpecs(ctx context.Context, jobs []api.JobLis
 
 // collectAgent collects the data of one agent.
 func (g *bundleCollector) collectAgent(ctx context.Context, m api.Member) {
-	dir := "agents/" + fileName(m.Name) + "-" + fileName(humanize.ShortID(m.ID, false)) + "/"
+	dir := "agents/" + fileName(m.Name) + "-" + fileName(cli.ShortID(m.ID, false)) + "/"
 	if m.Status != api.MemberAlive && m.Status != api.MemberSuspect {
 		g.logProgress("skipped agent %s: %s", m.Name, m.Status)
 		g.bundle.recordError(dir, fmt.Errorf("agent %s (%s) at %s is %s", m.Name, m.ID, m.HTTPAddr, m.Status))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newEvictionsStatus(a *cli.App) *cobra.Command {
@@ -35,7 +34,7 @@ their allocations.`,
 					{Header: "Nodes", Cell: func(p api.PoolGuard) string { return strconv.Itoa(p.Nodes) }},
 					{Header: "Silent", Cell: func(p api.PoolGuard) string { return strconv.Itoa(p.Silent) }},
 					{Header: "Holding", Cell: func(p api.PoolGuard) string { return strconv.FormatBool(p.Holding) }},
-					{Header: "Reason", Cell: func(p api.PoolGuard) string { return humanize.OrDash(p.Reason) }},
+					{Header: "Reason", Cell: func(p api.PoolGuard) string { return cli.OrDash(p.Reason) }},
 				},
 			})
 		}),

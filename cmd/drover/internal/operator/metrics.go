@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // metricRow is one metric in the table.
@@ -63,7 +62,7 @@ func formatLabels(labels map[string]string) string {
 	for _, name := range cli.SortedKeys(labels) {
 		out = append(out, name+"="+labels[name])
 	}
-	return humanize.OrDash(strings.Join(out, " "))
+	return cli.OrDash(strings.Join(out, " "))
 }
 
 func newOperatorMetrics(a *cli.App) *cobra.Command {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
 )
 
@@ -35,7 +34,7 @@ func newRaftPeers(a *cli.App) *cobra.Command {
 			return cli.PrintList(a.Out, s, cli.List[api.RaftPeer]{
 				Items: conf.Servers, Response: conf, Name: func(p api.RaftPeer) string { return p.ID },
 				Columns: []cli.Column[api.RaftPeer]{
-					{Header: "Node", Cell: func(p api.RaftPeer) string { return humanize.OrDash(p.Node) }},
+					{Header: "Node", Cell: func(p api.RaftPeer) string { return cli.OrDash(p.Node) }},
 					{Header: "ID", Cell: func(p api.RaftPeer) string { return p.ID }},
 					{Header: "Address", Cell: func(p api.RaftPeer) string { return p.Address }},
 					{Header: "State", Cell: peerState},

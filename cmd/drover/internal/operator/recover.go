@@ -16,7 +16,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newRecover(a *cli.App) *cobra.Command {
@@ -150,7 +149,7 @@ func printSurvey(w io.Writer, v *api.RecoveryView) error {
 		"Leader", cmp.Or(v.Leader, "none"),
 		"Newest Entry", fmt.Sprintf("%d (term %d)", v.LastIndex, v.LastTerm),
 		"Known Committed", strconv.FormatUint(v.CommitIndex, 10),
-		"In Touch", fmt.Sprintf("%s (%s)", humanize.Ago(v.InTouch, time.Now()), humanize.Time(v.InTouch)),
+		"In Touch", fmt.Sprintf("%s (%s)", cli.Ago(v.InTouch, time.Now()), cli.Time(v.InTouch)),
 	); err != nil {
 		return err
 	}
@@ -160,7 +159,7 @@ func printSurvey(w io.Writer, v *api.RecoveryView) error {
 		if p.LastIndex > 0 {
 			newest = fmt.Sprintf("%d (term %d)", p.LastIndex, p.LastTerm)
 		}
-		rows = append(rows, []string{humanize.OrDash(p.Name), p.ID, p.Address, strconv.FormatBool(p.Voter),
+		rows = append(rows, []string{cli.OrDash(p.Name), p.ID, p.Address, strconv.FormatBool(p.Voter),
 			describeServerState(p.State),
 			newest})
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -91,7 +90,7 @@ func backupCodeNote(ctx context.Context, c *api.Client, wait time.Duration) stri
 func writeLockedVariables(w io.Writer, locked []api.VariableMetadata) {
 	if len(locked) > 0 {
 		fmt.Fprintf(w, "%s cannot be decrypted. Restore again with --recovery-code, or write the values again:\n",
-			humanize.Plural(len(locked), "variable"))
+			cli.Plural(len(locked), "variable"))
 	}
 	for _, v := range locked {
 		fmt.Fprintf(w, "  %s (namespace %s)\n", v.Path, v.Namespace)

@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/access"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -44,7 +43,7 @@ follow the progress.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "The cluster is secure and has %s.\n", humanize.Plural(v.Members, "member"))
+			fmt.Fprintf(a.Out, "The cluster is secure and has %s.\n", cli.Plural(v.Members, "member"))
 			if err := inviteAbsentNodes(ctx, a, c, v.Absent); err != nil {
 				return err
 			}
@@ -75,7 +74,7 @@ These nodes were unreachable and are locked out until they join: %s.
 Run this on each of them within 24 hours, with its --data-dir:
   %s
 `,
-		humanize.Join(nodeNames(absent)), access.JoinCommandLine(i))
+		cli.Join(nodeNames(absent)), access.JoinCommandLine(i))
 	return nil
 }
 

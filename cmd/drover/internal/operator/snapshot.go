@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -134,7 +133,7 @@ tokens, pass its recovery code.`,
 			if !yes && mayHaveJobs(ctx, c) {
 				if err := a.Confirm(fmt.Sprintf(
 					"The cluster has jobs. Replace its state with %s (%s, last changed %s)?",
-					args[0], humanize.Plural(v.Jobs, "job"), humanize.Time(v.LatestTime))); err != nil {
+					args[0], cli.Plural(v.Jobs, "job"), cli.Time(v.LatestTime))); err != nil {
 					return err
 				}
 			}
@@ -166,7 +165,7 @@ func restoreFrom(ctx context.Context, a *cli.App, c *api.Client, path, code stri
 	}
 	fmt.Fprintf(a.Out, "Restored the state at index %d from %s: %s, %s.\nNo allocations are stopped until their "+
 		"nodes have reported their state.\n",
-		v.Index, path, humanize.Plural(v.Jobs, "job"), humanize.Plural(v.Allocs, "allocation"))
+		v.Index, path, cli.Plural(v.Jobs, "job"), cli.Plural(v.Allocs, "allocation"))
 	writeLockedVariables(a.Out, result.Locked)
 	if result.Tokens+result.Issuers > 0 {
 		fmt.Fprint(a.Out, daemon.RevokedTokensWarning(v.LatestTime))
@@ -223,7 +222,7 @@ func printSnapshot(w io.Writer, v snapshotView, jobs bool) error {
 		"Cluster ID", v.ClusterID, "Index", strconv.FormatUint(v.Index, 10), "Level", strconv.Itoa(v.Level),
 		"Generation", strconv.FormatUint(v.Generation, 10), "Jobs", strconv.Itoa(v.Jobs),
 		"Nodes", strconv.Itoa(v.Nodes), "Allocations", strconv.Itoa(v.Allocs),
-		"Newest Change", humanize.Time(v.LatestTime), "Size", fmt.Sprintf("%d bytes", v.Bytes),
+		"Newest Change", cli.Time(v.LatestTime), "Size", fmt.Sprintf("%d bytes", v.Bytes),
 	); err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // storedSnapshot is a scheduled snapshot and the server that stores it.
@@ -54,7 +53,7 @@ A server takes one every hour and keeps 24, unless its configuration says otherw
 				}
 				if v.LastError != "" {
 					fmt.Fprintf(a.Err, "Warning: the last snapshot on %s failed (%s since the agent started): %s\n",
-						v.Name, humanize.Plural(v.Failures, "failure"), v.LastError)
+						v.Name, cli.Plural(v.Failures, "failure"), v.LastError)
 				}
 			}
 			empty := "No snapshots yet."
@@ -65,9 +64,9 @@ A server takes one every hour and keeps 24, unless its configuration says otherw
 				Items: rows, Response: response, Name: func(k storedSnapshot) string { return k.Path }, Empty: empty,
 				Columns: []cli.Column[storedSnapshot]{
 					{Header: "Server", Cell: func(k storedSnapshot) string { return k.Server }},
-					{Header: "Taken", Cell: func(k storedSnapshot) string { return humanize.Time(k.Time) }},
+					{Header: "Taken", Cell: func(k storedSnapshot) string { return cli.Time(k.Time) }},
 					{Header: "Unchanged Until", Title: "Current As Of", Cell: func(k storedSnapshot) string {
-						return humanize.Time(k.Confirmed)
+						return cli.Time(k.Confirmed)
 					}},
 					{Header: "Index", Cell: func(k storedSnapshot) string { return strconv.FormatUint(k.Index, 10) }},
 					{Header: "Size", Cell: func(k storedSnapshot) string { return fmt.Sprintf("%d bytes", k.Bytes) }},

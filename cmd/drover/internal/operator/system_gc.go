@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newSystemGC(a *cli.App) *cobra.Command {
@@ -32,8 +31,8 @@ down stays until "drover node remove" removes it.`,
 				return err
 			}
 			return s.Print(a.Out, v, func(w io.Writer) error {
-				_, err := fmt.Fprintf(w, "Removed %s, %s and %s.\n", humanize.Plural(v.Jobs, "job"),
-					humanize.Plural(v.Allocs, "allocation"), humanize.Plural(v.Nodes, "node"))
+				_, err := fmt.Fprintf(w, "Removed %s, %s and %s.\n", cli.Plural(v.Jobs, "job"),
+					cli.Plural(v.Allocs, "allocation"), cli.Plural(v.Nodes, "node"))
 				return err
 			})
 		}),

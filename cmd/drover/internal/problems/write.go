@@ -10,9 +10,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/health/affected"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/health/affected"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,7 +30,7 @@ func Write(w io.Writer, found api.JobProblems) {
 		writeConsequences(w, &cause, slices.DeleteFunc(slices.Clone(found.Problems), unrelated))
 	}
 	if found.More > 0 {
-		fmt.Fprintf(w, "\n%s not shown.\n", humanize.Plural(found.More, "problem"))
+		fmt.Fprintf(w, "\n%s not shown.\n", cli.Plural(found.More, "problem"))
 	}
 	for i := range found.Warnings {
 		writeProblem(w, "Warning: ", &found.Warnings[i])
@@ -49,7 +48,7 @@ func WriteOfJob(w io.Writer, namespace string, found api.JobProblems) {
 	if hosts := PendingHosts(found); len(hosts) > 0 {
 		fmt.Fprintf(w, "\nThere is no certificate for %s yet, so HTTPS does not work.\n"+
 			"  It needs tls = \"auto\" or a certificate file on a node. List the orders: %s\n",
-			cli.OneLine(humanize.Names(hosts)), suggest.Command("ingress certificates", namespace))
+			cli.OneLine(cli.JoinNames(hosts)), wording.Command("ingress certificates", namespace))
 	}
 }
 
@@ -67,7 +66,7 @@ func withoutJobs(all []state.Problem) []state.Problem {
 func writeProblem(w io.Writer, prefix string, p *state.Problem) {
 	fmt.Fprintf(w, "\n%s%s", prefix, cli.OneLine(affected.Title(p)))
 	if p.Since > 0 {
-		fmt.Fprintf(w, " (started %s)", humanize.Ago(p.Since, time.Now()))
+		fmt.Fprintf(w, " (started %s)", cli.Ago(p.Since, time.Now()))
 	}
 	fmt.Fprintln(w)
 	writeDetails(w, "  ", p, &state.Problem{})

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/upgrade"
+	"github.com/drover-io/drover/upgrade"
 )
 
 const gzipMagic = "\x1f\x8b"

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/textfile"
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 var errTooLarge = fmt.Errorf("it exceeds %d MiB", upgrade.MaxFileBytes>>20)

@@ -18,8 +18,8 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/internal/testing/simtime"
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 const (

@@ -14,7 +14,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -113,15 +112,15 @@ func imageList(images []api.ImageListItem, verbose bool, capable int) cli.List[i
 		Empty: "No imported images. Import one with: docker save app:1 | drover image import -",
 		Name:  func(i imageRow) string { return cmp.Or(i.name, i.Digest) },
 		Columns: []cli.Column[imageRow]{
-			column("Name", func(i imageRow) string { return humanize.OrDash(i.name) }),
+			column("Name", func(i imageRow) string { return cli.OrDash(i.name) }),
 			column("Digest", func(i imageRow) string { return formatDigest(i.Digest, verbose) }),
-			column("Size", func(i imageRow) string { return humanize.Bytes(i.Size) }),
+			column("Size", func(i imageRow) string { return cli.Bytes(i.Size) }),
 			column("Platforms", func(i imageRow) string { return strings.Join(i.Platforms, ",") }),
 			{Header: "Machines", Title: "Nodes", Cell: func(i imageRow) string {
 				return formatImageCopies(i.ImageListItem, capable)
 			}},
 			{Header: "Imported", Time: func(i imageRow) int64 { return i.CreatedAt }},
-			{Header: "Source", Wide: true, Cell: func(i imageRow) string { return humanize.OrDash(i.Source) }},
+			{Header: "Source", Wide: true, Cell: func(i imageRow) string { return cli.OrDash(i.Source) }},
 		},
 	}
 	if len(images) == 0 {
@@ -175,9 +174,9 @@ func newImageInfo(a *cli.App) *cobra.Command {
 
 func writeImage(w io.Writer, v *api.ImageView) error {
 	if err := cli.WriteKeyValues(w,
-		"Names", humanize.OrDash(formatImageNames(v.Image)), "Digest", v.Digest, "Size", humanize.Bytes(v.Size),
-		"Platforms", strings.Join(v.Platforms, ", "), "Imported", humanize.Time(v.CreatedAt), "Source",
-		humanize.OrDash(v.Source),
+		"Names", cli.OrDash(formatImageNames(v.Image)), "Digest", v.Digest, "Size", cli.Bytes(v.Size),
+		"Platforms", strings.Join(v.Platforms, ", "), "Imported", cli.Time(v.CreatedAt), "Source",
+		cli.OrDash(v.Source),
 		"Copies wanted", strconv.Itoa(v.Copies),
 	); err != nil {
 		return err
@@ -185,7 +184,7 @@ func writeImage(w io.Writer, v *api.ImageView) error {
 	fmt.Fprintln(w, "\nNodes")
 	var rows [][]string
 	for _, h := range v.HolderNodes {
-		rows = append(rows, []string{humanize.ShortID(h.NodeID, false), humanize.OrDash(h.Name),
+		rows = append(rows, []string{cli.ShortID(h.NodeID, false), cli.OrDash(h.Name),
 			cmp.Or(h.Status, "gone")})
 	}
 	if err := cli.WriteTable(w, "ID|Name|Status", rows); err != nil {
@@ -252,7 +251,7 @@ func removeImage(ctx context.Context, a *cli.App, c *api.Client, ref string, for
 		return err
 	}
 	_, err = fmt.Fprintf(a.Out, "Removed image %s (%s) from %s.\n",
-		ref, state.ShortDigest(v.Digest), humanize.Plural(len(v.HolderNodes), "node"))
+		ref, state.ShortDigest(v.Digest), cli.Plural(len(v.HolderNodes), "node"))
 	return err
 }
 

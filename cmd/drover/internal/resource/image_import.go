@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -121,10 +120,10 @@ func (o importOptions) upload(
 	if !quiet {
 		for _, img := range res.Images {
 			fmt.Fprintf(a.Out, "Imported %s as %s, %s, on %s.\n",
-				formatImageNames(img), state.ShortDigest(img.Digest), humanize.Bytes(img.Size), res.NodeName)
+				formatImageNames(img), state.ShortDigest(img.Digest), cli.Bytes(img.Size), res.NodeName)
 		}
 		if u.omitted >= notableBytes {
-			fmt.Fprintf(a.Out, "Skipped %s of layers that the node already had.\n", humanize.Bytes(u.omitted))
+			fmt.Fprintf(a.Out, "Skipped %s of layers that the node already had.\n", cli.Bytes(u.omitted))
 		}
 	}
 	warnOfPartialImports(a, res.Images)
@@ -158,7 +157,7 @@ func waitForCopies(
 			}
 			if err == nil && live >= want {
 				if !quiet {
-					fmt.Fprintf(a.Out, "%s is available on %s.\n", formatImageNames(img), humanize.Plural(live, "node"))
+					fmt.Fprintf(a.Out, "%s is available on %s.\n", formatImageNames(img), cli.Plural(live, "node"))
 				}
 				break
 			}

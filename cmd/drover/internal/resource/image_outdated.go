@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -69,7 +68,7 @@ func outdatedList(allNamespaces bool) cli.List[state.NewerImage] {
 			{Header: "Newest", Cell: known("unknown", func(n state.NewerImage) string {
 				return state.ShortDigest(n.Newest)
 			})},
-			{Header: "Since", Cell: known("-", func(n state.NewerImage) string { return humanize.Time(n.Since) })},
+			{Header: "Since", Cell: known("-", func(n state.NewerImage) string { return cli.Time(n.Since) })},
 			{Header: "Update", Cell: known("-", cli.FormatImageUpdate)},
 		},
 	}

@@ -10,8 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/imageprune"
+	"github.com/drover-io/drover/images/imageprune"
 	"github.com/drover-io/drover/state"
 )
 
@@ -50,7 +49,7 @@ func pruneImages(ctx context.Context, a *cli.App, c *api.Client, minAge time.Dur
 
 	if recent := len(all) - len(unused); recent > 0 {
 		fmt.Fprintf(a.Out, "Keeping %s. To remove recent imports too, add --min-age 0.\n",
-			humanize.Plural(recent, "unused image"))
+			cli.Plural(recent, "unused image"))
 	} else if len(unused) == 0 {
 		fmt.Fprintln(a.Out, "No imported images are unused.")
 	}
@@ -69,7 +68,7 @@ func pruneImages(ctx context.Context, a *cli.App, c *api.Client, minAge time.Dur
 				return err
 			}
 		}
-		fmt.Fprintf(a.Out, "%s image %s, %s.\n", verb, label, humanize.Bytes(img.Size))
+		fmt.Fprintf(a.Out, "%s image %s, %s.\n", verb, label, cli.Bytes(img.Size))
 	}
 	return nil
 }
@@ -86,5 +85,5 @@ func suggestPrune(ctx context.Context, a *cli.App, c *api.Client) {
 		size += img.Size
 	}
 	fmt.Fprintf(a.Err, "Unused images: %d (%s). Remove them with `drover image prune`.\n", len(unused),
-		humanize.Bytes(size))
+		cli.Bytes(size))
 }

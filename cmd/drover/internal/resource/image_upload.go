@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/imageimport"
-	"github.com/drover-io/drover/internal/imageprune"
+	"github.com/drover-io/drover/images/imageprune"
 )
 
 // uploader sends one archive.

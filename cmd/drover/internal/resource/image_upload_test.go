@@ -17,9 +17,9 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/archive"
-	"github.com/drover-io/drover/internal/imageimport"
 	"github.com/drover-io/drover/state"
 )
 

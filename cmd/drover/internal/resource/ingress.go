@@ -13,9 +13,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/rule"
 )
 
 // NewIngressCommand returns the `ingress` command.
@@ -94,12 +93,12 @@ func ingressList(a *cli.App, items []state.IngressRoute) cli.List[state.IngressR
 			{Header: "Service", Cell: func(r state.IngressRoute) string { return r.ServiceName }},
 			{Header: "Entry", Cell: formatEntry},
 			{Header: "Serving", Cell: formatRouteServing},
-			{Header: "Rule", Cell: func(r state.IngressRoute) string { return humanize.OrDash(r.Route.Rule) }},
+			{Header: "Rule", Cell: func(r state.IngressRoute) string { return cli.OrDash(r.Route.Rule) }},
 			{Header: "Priority", Wide: true, Cell: func(r state.IngressRoute) string {
 				return strconv.Itoa(r.Route.Priority)
 			}},
 			{Header: "Gets nothing because", Title: "Problem", DropOrder: 1, Cell: func(r state.IngressRoute) string {
-				return humanize.OrDash(r.Why)
+				return cli.OrDash(r.Why)
 			}},
 		},
 	}
@@ -206,7 +205,7 @@ func WriteIngressTest(w io.Writer, t *api.IngressTest) error {
 	}
 	var rows [][]string
 	for _, e := range t.Allocations {
-		rows = append(rows, []string{humanize.ShortID(e.AllocID, false), e.AllocName, e.NodeName, registrationAddr(&e)})
+		rows = append(rows, []string{cli.ShortID(e.AllocID, false), e.AllocName, e.NodeName, registrationAddr(&e)})
 	}
 	return cli.WriteTable(w, "ID|Allocation|Node|Address", rows)
 }

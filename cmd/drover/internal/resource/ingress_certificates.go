@@ -10,9 +10,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/ingress/rule"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state/rule"
 )
 
 func newIngressCertificates(a *cli.App) *cobra.Command {
@@ -53,7 +52,7 @@ func PrintCertificates(a *cli.App, s cli.Output, table cli.List[api.Certificate]
 
 // certificateProblem returns why a certificate has not been issued as requested, or "".
 func certificateProblem(c api.Certificate) string {
-	postponed := fmt.Sprintf("the next order waits until %s, because %s", humanize.Time(c.NextOrder), c.Waiting)
+	postponed := fmt.Sprintf("the next order waits until %s, because %s", cli.Time(c.NextOrder), c.Waiting)
 	switch {
 	case c.Status == api.CertificateWaiting:
 		return postponed
@@ -73,11 +72,11 @@ func CertificateList(a *cli.App, items []api.Certificate) cli.List[api.Certifica
 		Columns: []cli.Column[api.Certificate]{
 			{Header: "Host", Cell: func(c api.Certificate) string { return c.Host }},
 			{Header: "Namespace", Wide: !a.AllNamespaces, Cell: func(c api.Certificate) string { return c.Namespace }},
-			{Header: "Service", Cell: func(c api.Certificate) string { return humanize.OrDash(c.Service) }},
+			{Header: "Service", Cell: func(c api.Certificate) string { return cli.OrDash(c.Service) }},
 			{Header: "Status", Cell: func(c api.Certificate) string { return c.Status }},
-			{Header: "Valid Until", Cell: func(c api.Certificate) string { return humanize.Time(c.NotAfter) }},
-			{Header: "Next Order", Cell: func(c api.Certificate) string { return humanize.Time(c.NextOrder) }},
-			{Header: "Issuer", Wide: true, Cell: func(c api.Certificate) string { return humanize.OrDash(c.Issuer) }},
+			{Header: "Valid Until", Cell: func(c api.Certificate) string { return cli.Time(c.NotAfter) }},
+			{Header: "Next Order", Cell: func(c api.Certificate) string { return cli.Time(c.NextOrder) }},
+			{Header: "Issuer", Wide: true, Cell: func(c api.Certificate) string { return cli.OrDash(c.Issuer) }},
 		},
 	}
 }
@@ -127,7 +126,7 @@ func WaitForCertificate(ctx context.Context, a *cli.App, certificates certificat
 			return errors.New(certificateProblem(found[0]))
 		case found[0].Status == api.CertificateValid:
 			_, err := fmt.Fprintf(a.Out, "The certificate was issued by %s and is valid until %s.\n", found[0].Issuer,
-				humanize.Time(found[0].NotAfter))
+				cli.Time(found[0].NotAfter))
 			return err
 		}
 	}

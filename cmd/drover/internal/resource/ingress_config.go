@@ -17,8 +17,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/ingress/traefikfile"
+	"github.com/drover-io/drover/jobspecs/traefikfile"
 	"github.com/drover-io/drover/state"
 )
 
@@ -167,7 +166,7 @@ func (u *configUpload) include(dir, path string) (string, error) {
 
 func newIngressConfigList(a *cli.App) *cobra.Command {
 	type item = api.TraefikConfigListItem
-	names := func(all []string) string { return humanize.OrDash(strings.Join(all, ", ")) }
+	names := func(all []string) string { return cli.OrDash(strings.Join(all, ", ")) }
 	return cli.NewListCommand(a, cli.ListCommand[item]{
 		Short:        "List the stored configurations and what they define",
 		Example:      "  drover ingress config list",

@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -103,8 +102,8 @@ func newEntryPointList(a *cli.App) *cobra.Command {
 			{Header: "Listen", Cell: func(e state.EntryPoint) string { return networks(e.Addresses) }},
 			{Header: "Allow", Cell: func(e state.EntryPoint) string { return networks(e.Allow) }},
 			{Header: "TLS", Cell: formatEntryPointTLS},
-			{Header: "Redirect", Cell: func(e state.EntryPoint) string { return humanize.OrDash(e.Redirect) }},
-			{Header: "Default", Cell: func(e state.EntryPoint) string { return humanize.YesNo(e.Default) }},
+			{Header: "Redirect", Cell: func(e state.EntryPoint) string { return cli.OrDash(e.Redirect) }},
+			{Header: "Default", Cell: func(e state.EntryPoint) string { return cli.YesNo(e.Default) }},
 		},
 	})
 }

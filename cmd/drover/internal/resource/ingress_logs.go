@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -116,7 +115,7 @@ func (l *ingressLogs) print(ctx context.Context, c *api.Client, nodes []api.Node
 	}
 	for i, err := range errs {
 		if err != nil {
-			fmt.Fprintf(l.app.Err, "Warning: %s: %s\n", nodes[i].Name, humanize.BriefError(err))
+			fmt.Fprintf(l.app.Err, "Warning: %s: %s\n", nodes[i].Name, cli.BriefError(err))
 		}
 	}
 	return nil
@@ -162,7 +161,7 @@ func (l *ingressLogs) write(x accessLogEntry) {
 	default:
 		backend := x.Error
 		if backend == "" {
-			backend = humanize.ShortID(x.Alloc, false)
+			backend = cli.ShortID(x.Alloc, false)
 		}
 		fmt.Fprintln(l.app.Out, cli.OneLine(fmt.Sprintf("%s  %s  %-15s  %d  %6.0f ms  %s %s%s  %s", timestamp, x.node,
 			x.Client,

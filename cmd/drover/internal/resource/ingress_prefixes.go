@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -63,8 +62,8 @@ func newPrefixList(a *cli.App) *cobra.Command {
 		Name:         func(p state.TagPrefix) string { return p.Name },
 		Columns: []cli.Column[state.TagPrefix]{
 			{Header: "Prefix", Cell: func(p state.TagPrefix) string { return p.Name }},
-			{Header: "Entry Point", Cell: func(p state.TagPrefix) string { return humanize.OrDash(p.EntryPoint) }},
-			{Header: "Default Rule", Cell: func(p state.TagPrefix) string { return humanize.OrDash(p.DefaultRule) }},
+			{Header: "Entry Point", Cell: func(p state.TagPrefix) string { return cli.OrDash(p.EntryPoint) }},
+			{Header: "Default Rule", Cell: func(p state.TagPrefix) string { return cli.OrDash(p.DefaultRule) }},
 		},
 	})
 }

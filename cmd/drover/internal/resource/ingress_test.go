@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/ingress/traefikfile"
+	"github.com/drover-io/drover/jobspecs/traefikfile"
 )
 
 func TestConfigFromWindows(t *testing.T) {

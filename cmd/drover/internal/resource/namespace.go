@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,7 +39,7 @@ func newNamespaceList(a *cli.App) *cobra.Command {
 		Columns: []cli.Column[api.NamespaceView]{
 			{Header: "Name", Cell: func(n api.NamespaceView) string { return n.Name }},
 			{Header: "Jobs", Cell: func(n api.NamespaceView) string { return strconv.Itoa(n.Jobs) }},
-			{Header: "Description", Cell: func(n api.NamespaceView) string { return humanize.OrDash(n.Description) }},
+			{Header: "Description", Cell: func(n api.NamespaceView) string { return cli.OrDash(n.Description) }},
 		},
 	})
 }
@@ -90,7 +89,7 @@ func configureNamespaceRead(a *cli.App, cmd *cobra.Command, show func(n *api.Nam
 }
 
 func writeNamespace(w io.Writer, n *api.NamespaceView) error {
-	err := cli.WriteKeyValues(w, append([]string{"Name", n.Name, "Description", humanize.OrDash(n.Description), "Jobs",
+	err := cli.WriteKeyValues(w, append([]string{"Name", n.Name, "Description", cli.OrDash(n.Description), "Jobs",
 		strconv.Itoa(n.Jobs)},
 		namespaceLimits(n)...)...)
 	for _, v := range n.Warnings {

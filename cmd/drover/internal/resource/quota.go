@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -129,7 +128,7 @@ func newQuotaList(a *cli.App) *cobra.Command {
 }
 
 func quotaNamespaces(q api.QuotaView) string {
-	return humanize.OrDash(strings.Join(q.Namespaces, ", "))
+	return cli.OrDash(strings.Join(q.Namespaces, ", "))
 }
 
 func newQuotaStatus(a *cli.App) *cobra.Command {
@@ -157,7 +156,7 @@ func newQuotaStatus(a *cli.App) *cobra.Command {
 }
 
 func writeQuota(w io.Writer, q *api.QuotaView) error {
-	err := cli.WriteKeyValues(w, "Name", q.Name, "Description", humanize.OrDash(q.Description), "Namespaces",
+	err := cli.WriteKeyValues(w, "Name", q.Name, "Description", cli.OrDash(q.Description), "Namespaces",
 		quotaNamespaces(*q))
 	if err != nil {
 		return err

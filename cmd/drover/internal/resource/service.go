@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -69,14 +68,14 @@ func serviceList(a *cli.App, items []api.ServiceListItem) cli.List[api.ServiceLi
 		Name: func(s api.ServiceListItem) string { return s.ServiceName },
 		Columns: []cli.Column[api.ServiceListItem]{
 			{Header: "Name", Cell: func(s api.ServiceListItem) string { return s.ServiceName }},
-			{Header: "Address", Cell: func(s api.ServiceListItem) string { return humanize.OrDash(s.Address) }},
+			{Header: "Address", Cell: func(s api.ServiceListItem) string { return cli.OrDash(s.Address) }},
 			{Header: "Ports", Cell: func(s api.ServiceListItem) string { return formatPorts(&s) }},
 			{Header: "Serving", Cell: func(s api.ServiceListItem) string { return formatServing(&s) }},
 			{Header: "Jobs", DropOrder: 1, Cell: func(s api.ServiceListItem) string {
 				return strings.Join(s.Jobs, ", ")
 			}},
 			{Header: "Tags", Wide: true, Cell: func(s api.ServiceListItem) string {
-				return humanize.OrDash(strings.Join(s.Tags, ", "))
+				return cli.OrDash(strings.Join(s.Tags, ", "))
 			}},
 		},
 	}
@@ -92,7 +91,7 @@ func formatPorts(s *api.ServiceListItem) string {
 	for _, p := range s.Ports {
 		ports = append(ports, strconv.Itoa(p))
 	}
-	return humanize.OrDash(strings.Join(ports, ", "))
+	return cli.OrDash(strings.Join(ports, ", "))
 }
 
 func formatServing(s *api.ServiceListItem) string {
@@ -164,8 +163,8 @@ func newServiceInfo(a *cli.App) *cobra.Command {
 func writeService(w io.Writer, v *serviceView) error {
 	if err := cli.WriteKeyValues(w,
 		"Name", v.ServiceName, "Namespace", v.Namespace,
-		"Address", humanize.OrDash(v.Address), "Ports", formatPorts(&v.ServiceListItem),
-		"Jobs", strings.Join(v.Jobs, ", "), "Tags", humanize.OrDash(strings.Join(v.Tags, ", ")),
+		"Address", cli.OrDash(v.Address), "Ports", formatPorts(&v.ServiceListItem),
+		"Jobs", strings.Join(v.Jobs, ", "), "Tags", cli.OrDash(strings.Join(v.Tags, ", ")),
 		"Serving", formatServing(&v.ServiceListItem), "Allowed", formatAllowFrom(&v.ServiceListItem),
 	); err != nil || len(v.Registrations) == 0 {
 		return err
@@ -176,7 +175,7 @@ func writeService(w io.Writer, v *serviceView) error {
 		if e.Why != "" {
 			serves = "no: " + alloc.SimplifyCheckNames(e.Why)
 		}
-		rows = append(rows, []string{humanize.ShortID(e.AllocID, false), e.AllocName, e.NodeName, registrationAddr(&e),
+		rows = append(rows, []string{cli.ShortID(e.AllocID, false), e.AllocName, e.NodeName, registrationAddr(&e),
 			serves})
 	}
 	fmt.Fprintln(w)
@@ -186,7 +185,7 @@ func writeService(w io.Writer, v *serviceView) error {
 // registrationAddr returns the address of a registration, with its port if it has one.
 func registrationAddr(e *state.ServiceRegistration) string {
 	if e.Port == 0 {
-		return humanize.OrDash(e.Address)
+		return cli.OrDash(e.Address)
 	}
 	return e.Address + ":" + strconv.Itoa(e.Port)
 }

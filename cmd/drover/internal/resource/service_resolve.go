@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -52,4 +51,4 @@ func nameList(names []state.NameMeaning) cli.List[state.NameMeaning] {
 	}
 }
 
-func joinOrDash(words []string) string { return humanize.OrDash(strings.Join(words, ", ")) }
+func joinOrDash(words []string) string { return cli.OrDash(strings.Join(words, ", ")) }

@@ -11,11 +11,10 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/network/regions"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 func newServiceWhy(a *cli.App) *cobra.Command {
@@ -58,7 +57,7 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 			"lists their services.\n", v.Namespace, strings.Join(v.Jobs, ", "))
 	} else if v.Unisolated {
 		fmt.Fprintf(w, "Namespace %s is isolated, but other namespaces can still connect: see %s.\n", v.Namespace,
-			suggest.Inline("namespace status", "", v.Namespace))
+			wording.InlineCommand("namespace status", "", v.Namespace))
 	}
 
 	if len(v.AllowFrom) == 1 && v.AllowFrom[0] == "none" {
@@ -73,7 +72,7 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 	}
 	if v.Stranded > 0 {
 		fmt.Fprintf(w, "Service %s has %d of %s on disconnected or isolated nodes, which traffic may not reach.\n",
-			v.ServiceName, v.Stranded, humanize.Plural(v.Allocations, "allocation"))
+			v.ServiceName, v.Stranded, cli.Plural(v.Allocations, "allocation"))
 	}
 
 	switch {
@@ -83,7 +82,7 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 	case v.Allocations == 0:
 		fmt.Fprintf(w, "Service %s has no allocations.\n", v.ServiceName)
 		for _, job := range v.Jobs {
-			fmt.Fprintf(w, "  %s\n", suggest.Command("job why", v.Namespace, job))
+			fmt.Fprintf(w, "  %s\n", wording.Command("job why", v.Namespace, job))
 		}
 		return nil
 	case len(notReady) == 0 && v.Stranded > 0:
@@ -91,13 +90,13 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 		return err
 	case len(notReady) == 0:
 		_, err := fmt.Fprintf(w, "All allocations of service %s are ready (%s).\n", v.ServiceName,
-			humanize.Plural(v.Allocations,
+			cli.Plural(v.Allocations,
 				"allocation"))
 		return err
 	}
 	fmt.Fprintf(w, "Service %s: %s allocations are ready.\n", v.ServiceName, formatServing(&v.ServiceListItem))
 	for _, e := range notReady {
-		fmt.Fprintf(w, "  %s (%s) on %s is not ready: %s\n", e.AllocName, humanize.ShortID(e.AllocID, false),
+		fmt.Fprintf(w, "  %s (%s) on %s is not ready: %s\n", e.AllocName, cli.ShortID(e.AllocID, false),
 			e.NodeName,
 			alloc.SimplifyCheckNames(e.Why))
 	}
@@ -106,6 +105,6 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 		subcommand = "checks"
 	}
 	_, err := fmt.Fprintf(w, "Details: %s\n",
-		suggest.Command("alloc "+subcommand, v.Namespace, humanize.ShortID(notReady[0].AllocID, false)))
+		wording.Command("alloc "+subcommand, v.Namespace, cli.ShortID(notReady[0].AllocID, false)))
 	return err
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // NewVarCommand returns the `var` command.
@@ -119,10 +118,10 @@ func writeVariable(w io.Writer, v *api.Variable) error {
 		"Modify Index", strconv.FormatUint(v.ModifyIndex, 10)}
 	var stale []string
 	for _, x := range v.StaleAllocations {
-		stale = append(stale, fmt.Sprintf("%s (%s)", x.Name, humanize.ShortID(x.ID, false)))
+		stale = append(stale, fmt.Sprintf("%s (%s)", x.Name, cli.ShortID(x.ID, false)))
 	}
 	if len(stale) > 0 {
-		pairs = append(pairs, "Old Value In", humanize.Names(stale))
+		pairs = append(pairs, "Old Value In", cli.JoinNames(stale))
 	}
 	if err := cli.WriteKeyValues(w, pairs...); err != nil {
 		return err

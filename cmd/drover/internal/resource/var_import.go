@@ -15,9 +15,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/convert/kubernetes"
 	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/jobspecs/kubernetes"
 )
 
 // maxVarImport limits the size of the file for `var import`, in bytes.
@@ -86,7 +85,7 @@ func importVariables(ctx context.Context, a *cli.App, c *api.Client, all []impor
 			w.Namespace = v.Namespace
 		}
 		if _, err := c.PutVariable(ctx, v.Path, v.Items, nil, w); err != nil {
-			return fmt.Errorf("after importing %s: variable %s: %w", humanize.Plural(i, "variable"), v.Path, err)
+			return fmt.Errorf("after importing %s: variable %s: %w", cli.Plural(i, "variable"), v.Path, err)
 		}
 		for _, warning := range v.Warnings {
 			fmt.Fprintf(a.Err, "Warning: variable %s: %s.\n", v.Path, warning)
@@ -95,7 +94,7 @@ func importVariables(ctx context.Context, a *cli.App, c *api.Client, all []impor
 			elsewhere[w.Namespace] = true
 		}
 	}
-	fmt.Fprintf(a.Out, "Imported %s.\n", humanize.Plural(len(all), "variable"))
+	fmt.Fprintf(a.Out, "Imported %s.\n", cli.Plural(len(all), "variable"))
 	for _, namespace := range cli.SortedKeys(elsewhere) {
 		fmt.Fprintf(a.Out, "List those in namespace %[1]s with: drover var list --namespace %[1]s\n", namespace)
 	}
@@ -177,7 +176,7 @@ func parseNomadExport(text []byte) (all []importedVariable, err error) {
 		if err := decoder.Decode(&raw); errors.Is(err, io.EOF) {
 			return all, nil
 		} else if err != nil {
-			return nil, fmt.Errorf("after %s: invalid JSON: %w", humanize.Plural(len(all), "variable"), err)
+			return nil, fmt.Errorf("after %s: invalid JSON: %w", cli.Plural(len(all), "variable"), err)
 		}
 		if raw[0] != '[' {
 			raw = slices.Concat([]byte("["), raw, []byte("]"))

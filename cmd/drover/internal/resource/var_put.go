@@ -10,8 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 func newVarPut(a *cli.App) *cobra.Command {
@@ -46,7 +45,7 @@ Running tasks receive the new values in a rolling update, as their update block 
 			}
 			if len(v.Dropped) > 0 {
 				fmt.Fprintf(a.Err, "Warning: removed %s: %s. Undo with `%s`; `drover var set` keeps other items.\n",
-					humanize.Plural(len(v.Dropped), "item"), cli.OneLine(strings.Join(v.Dropped, ", ")),
+					cli.Plural(len(v.Dropped), "item"), cli.OneLine(strings.Join(v.Dropped, ", ")),
 					a.CommandLine("var revert", v.Namespace, v.Path))
 			}
 			defer warnOfEnvFile(ctx, a, c, &v.VariableMetadata, items)
@@ -70,7 +69,7 @@ const maxVarItems = 1000
 
 func writeVariableSummary(w io.Writer, v *api.Variable) error {
 	_, err := fmt.Fprintf(w, "Variable %q is at version %d, with %s.\n", v.Path, v.Version,
-		humanize.Plural(len(v.Items), "item"))
+		cli.Plural(len(v.Items), "item"))
 	return err
 }
 
@@ -89,7 +88,7 @@ The old items are written as a new version.`,
 			if len(args) == 2 {
 				if err := version.Set(args[1]); err != nil {
 					return fmt.Errorf("invalid version %q; list the versions with `%s`", args[1],
-						suggest.Command("var history", a.Namespace, args[0]))
+						wording.Command("var history", a.Namespace, args[0]))
 				}
 			}
 			v, err := c.RevertVariable(ctx, args[0], version.Value, api.WriteOptions{})
@@ -149,7 +148,7 @@ func purgePrefix(ctx context.Context, a *cli.App, c *api.Client, prefix string, 
 		for _, v := range all {
 			fmt.Fprintln(a.Out, v.Path)
 		}
-		if err := a.Confirm("Purge " + humanize.Plural(len(all), "variable") + "?"); err != nil {
+		if err := a.Confirm("Purge " + cli.Plural(len(all), "variable") + "?"); err != nil {
 			return fmt.Errorf("%w; nothing was purged", err)
 		}
 	}

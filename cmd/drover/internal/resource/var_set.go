@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newVarSet(a *cli.App) *cobra.Command {
@@ -63,7 +62,7 @@ func patchCommand(a *cli.App, cmd *cobra.Command, verb string,
 		defer printVariableUsers(ctx, a, c, v)
 		return s.PrintNamed(a.Out, v, v.Path, func(w io.Writer) error {
 			_, err := fmt.Fprintf(w, "%s %s. Variable %q is at version %d.\n", verb,
-				humanize.Plural(len(patch.Set)+len(patch.Remove), "item"), v.Path, v.Version)
+				cli.Plural(len(patch.Set)+len(patch.Remove), "item"), v.Path, v.Version)
 			return err
 		})
 	})

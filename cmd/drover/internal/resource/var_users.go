@@ -7,11 +7,10 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/convert/deploy"
-	"github.com/drover-io/drover/internal/convert/deploy/jobfile"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/jobfile"
 	"github.com/drover-io/drover/state"
 )
 
@@ -32,10 +31,10 @@ func printVariableUsers(ctx context.Context, a *cli.App, c *api.Client, v *api.V
 		}
 	}
 	if len(restarting) > 0 {
-		fmt.Fprintf(a.Err, "Jobs that restart if a value they use has changed: %s\n", humanize.Names(restarting))
+		fmt.Fprintf(a.Err, "Jobs that restart if a value they use has changed: %s\n", cli.JoinNames(restarting))
 	}
 	if len(others) > 0 {
-		fmt.Fprintf(a.Err, "Jobs that read the variable: %s\n", humanize.Names(others))
+		fmt.Fprintf(a.Err, "Jobs that read the variable: %s\n", cli.JoinNames(others))
 	}
 	if len(info.Jobs) > 0 {
 		return
@@ -62,6 +61,6 @@ func warnOfEnvFile(ctx context.Context, a *cli.App, c *api.Client, v *api.Variab
 	if names := slices.DeleteFunc(cli.SortedKeys(items), passed); len(names) > 0 {
 		command := "deploy --name " + id + " --secret " + strings.Join(names, " --secret ")
 		fmt.Fprintf(a.Err, "Warning: job %q keeps the values of its env file. To pass %s from this variable, run: %s\n",
-			id, humanize.Names(names), suggest.Command(command, v.Namespace))
+			id, cli.JoinNames(names), wording.Command(command, v.Namespace))
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -73,7 +72,7 @@ func awaitLevel(ctx context.Context, a *cli.App, c *api.Client) error {
 		info, err := c.AccessInfo(ctx)
 		switch {
 		case err != nil:
-			fmt.Fprintf(a.Err, "Warning: the cluster's feature level is unknown: %s\n", humanize.BriefError(err))
+			fmt.Fprintf(a.Err, "Warning: the cluster's feature level is unknown: %s\n", cli.BriefError(err))
 			return nil
 		case info.PendingLevel == 0:
 			return nil
@@ -93,7 +92,7 @@ func awaitLevel(ctx context.Context, a *cli.App, c *api.Client) error {
 func warnOfNamespaceChanges(ctx context.Context, a *cli.App, c *api.Client) {
 	o, err := c.Overview(ctx)
 	if err != nil {
-		fmt.Fprintf(a.Err, "Warning: the cluster's health is unknown: %s\n", humanize.BriefError(err))
+		fmt.Fprintf(a.Err, "Warning: the cluster's health is unknown: %s\n", cli.BriefError(err))
 		return
 	}
 

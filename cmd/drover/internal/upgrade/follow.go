@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -92,7 +91,7 @@ func (f *follower) read(ctx context.Context) (*state.Upgrade, error) {
 
 		if !notified && time.Since(failingSince) > outageNotice {
 			notified = true
-			fmt.Fprintf(f.app.Err, "Warning: %s; retrying\n", cli.OneLine(humanize.BriefError(err)))
+			fmt.Fprintf(f.app.Err, "Warning: %s; retrying\n", cli.OneLine(cli.BriefError(err)))
 		}
 	}
 }
@@ -133,7 +132,7 @@ func (f *follower) print(u *state.Upgrade) {
 	}
 
 	if u.Active() && u.Reason != "" && u.Reason != f.last.Reason {
-		say(humanize.UpperFirst(u.Reason))
+		say(cli.UpperFirst(u.Reason))
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/feature"
-	"github.com/drover-io/drover/internal/upgrade"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/upgrade"
 )
 
 const manualSteps = "On each one, install the package, or replace the binary and run `systemctl restart drover`."

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/release"
 )
 
@@ -20,7 +19,7 @@ const maxHealthWarnings = 10
 func healthWarnings(ctx context.Context, c *api.Client) []string {
 	o, err := c.Overview(ctx)
 	if err != nil {
-		return []string{"the cluster's health is unknown: " + humanize.BriefError(err)}
+		return []string{"the cluster's health is unknown: " + cli.BriefError(err)}
 	}
 
 	var warnings []string
@@ -57,8 +56,8 @@ func writePlan(w io.Writer, r *release.Release, plan *api.UpgradePlan, health []
 		if n.Action == api.UpgradeNow || n.Action == api.UpgradeUnchanged || n.Format != "" {
 			installed = installation(n.Format)
 		}
-		rows = append(rows, []string{n.Name, role(n.Server, n.Leader), humanize.OrDash(n.Version),
-			humanize.OrDash(n.Arch), installed, action(n.Action)})
+		rows = append(rows, []string{n.Name, role(n.Server, n.Leader), cli.OrDash(n.Version),
+			cli.OrDash(n.Arch), installed, action(n.Action)})
 		if n.Action == api.UpgradeManually {
 			manual = append(manual, n.Name+": "+n.Reason)
 		}

@@ -12,9 +12,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 func newStatus(a *cli.App) *cobra.Command {
@@ -66,12 +65,12 @@ func hasFailed(u *state.Upgrade) bool {
 func writeOutdated(ctx context.Context, w io.Writer, c *api.Client) {
 	o, err := c.Overview(ctx)
 	if err != nil {
-		fmt.Fprintf(w, "\nThe versions of helper processes are unknown: %s\n", humanize.BriefError(err))
+		fmt.Fprintf(w, "\nThe versions of helper processes are unknown: %s\n", cli.BriefError(err))
 		return
 	}
 
 	for _, p := range o.Warnings {
-		if p.Subject == versionmix.HelpersSubject() {
+		if p.Subject == upgrade.HelpersSubject() {
 			fmt.Fprintln(w)
 			writeWarning(w, p)
 		}
@@ -94,7 +93,7 @@ func writeStatus(w io.Writer, u *state.Upgrade) error {
 	if u.Reason != "" {
 		fields = append(fields, "Reason", u.Reason)
 	}
-	fields = append(fields, "Source", u.Source, "Version", humanize.OrDash(u.Version),
+	fields = append(fields, "Source", u.Source, "Version", cli.OrDash(u.Version),
 		"Started", cli.Age(w, u.StartedAt, now), "Updated", cli.Age(w, u.UpdatedAt, now))
 	if err := cli.WriteKeyValues(w, fields...); err != nil {
 		return err
@@ -103,8 +102,8 @@ func writeStatus(w io.Writer, u *state.Upgrade) error {
 	var rows [][]string
 	var failures []string
 	for _, n := range sortedNodes(u, func(n state.UpgradeNode) string { return role(n.Server, false) }) {
-		rows = append(rows, []string{n.Name, role(n.Server, false), humanize.OrDash(n.From),
-			humanize.OrDash(n.Version), nodeStatus(n), cli.Age(w, n.Since, now)})
+		rows = append(rows, []string{n.Name, role(n.Server, false), cli.OrDash(n.From),
+			cli.OrDash(n.Version), nodeStatus(n), cli.Age(w, n.Since, now)})
 		if n.Status == state.UpgradeNodeFailed {
 			failures = append(failures, n.Name+": "+n.Reason)
 		}
@@ -161,7 +160,7 @@ func awaitedNodes(u *state.Upgrade) string {
 		}
 	}
 	slices.Sort(names)
-	return humanize.Names(names)
+	return cli.JoinNames(names)
 }
 
 // writeRemaining writes what is left to do for the cluster and for the user.

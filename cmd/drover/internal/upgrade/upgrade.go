@@ -13,11 +13,10 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/release"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/upgrade"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/upgrade"
 )
 
 const (
@@ -207,7 +206,7 @@ func start(ctx context.Context, a *cli.App, c *api.Client, r *release.Release, r
 			return err
 		}
 
-		fmt.Fprintf(a.Err, "Warning: %s; uploading again\n", cli.OneLine(humanize.BriefError(err)))
+		fmt.Fprintf(a.Err, "Warning: %s; uploading again\n", cli.OneLine(cli.BriefError(err)))
 		if err := pause.For(ctx, time.Duration(attempt)*time.Second); err != nil {
 			return err
 		}
@@ -221,7 +220,7 @@ func upload(ctx context.Context, a *cli.App, c *api.Client, r *release.Release, 
 			return err
 		}
 
-		fmt.Fprintf(a.Out, "Uploading the %s for %s (%s)\n", installation(f.Format), f.Arch, humanize.Bytes(f.Size))
+		fmt.Fprintf(a.Out, "Uploading the %s for %s (%s)\n", installation(f.Format), f.Arch, cli.Bytes(f.Size))
 		p := a.NewProgressReader(content, f.Size)
 		err = c.UploadUpgradeFile(ctx, f, p)
 		p.Done()

@@ -19,10 +19,10 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/feature"
 	"github.com/drover-io/drover/internal/testing/simtime"
-	"github.com/drover-io/drover/internal/upgrade/versionmix"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/upgrade"
 )
 
 // script is an agent that gives the listed responses to each request, and then repeats the last. A response is a
@@ -200,7 +200,7 @@ func TestFinalizeWaitsForTheLevel(t *testing.T) {
 func TestStatus(t *testing.T) {
 	failed := progress(state.UpgradeFailed, "no quorum", state.UpgradeNode{})
 	lateFailure := progress(state.UpgradeFinalized, "", state.UpgradeNode{Status: state.UpgradeNodeFailed})
-	overview := state.Overview{Warnings: []state.Problem{{Subject: versionmix.HelpersSubject(), Why: "Jobs: web."}}}
+	overview := state.Overview{Warnings: []state.Problem{{Subject: upgrade.HelpersSubject(), Why: "Jobs: web."}}}
 
 	for _, tt := range []struct {
 		line    string

@@ -15,9 +15,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 func newVolumeExport(a *cli.App) *cobra.Command {
@@ -83,7 +82,7 @@ func saveArchive(a *cli.App, name, path string, open func() (io.ReadCloser, erro
 	case path == "-":
 		return nil
 	}
-	_, err = fmt.Fprintf(a.Out, "Exported volume %q (%s) to %s.\n", name, humanize.Bytes(size), path)
+	_, err = fmt.Fprintf(a.Out, "Exported volume %q (%s) to %s.\n", name, cli.Bytes(size), path)
 	return err
 }
 
@@ -167,7 +166,7 @@ func importArchive(ctx context.Context, a *cli.App, c *api.Client, name, path st
 		}
 		if info.IsDir() {
 			return fmt.Errorf("%s is a directory\n  To import it: tar -C %s -c . | %s", path,
-				suggest.Quote(path), suggest.Command("volume import", a.Namespace, name))
+				wording.ShellQuote(path), wording.Command("volume import", a.Namespace, name))
 		}
 		archive, size = f, info.Size()
 	} else if cli.IsTerminal(a.In) {
@@ -188,7 +187,7 @@ func importArchive(ctx context.Context, a *cli.App, c *api.Client, name, path st
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.Out, "Imported %s into volume %q.\n%s", humanize.Bytes(res.Bytes), name,
+	_, err = fmt.Fprintf(a.Out, "Imported %s into volume %q.\n%s", cli.Bytes(res.Bytes), name,
 		describePrevious(res))
 	return err
 }

@@ -9,8 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/sentence"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -79,7 +78,7 @@ func (m *volumeMonitor) waitForConversion(ctx context.Context, before *api.Volum
 		}
 		if time.Since(converted) > restartWait {
 			return true, fmt.Errorf("volume %q is converted, but its tasks are not running again after %s\n  See `%s`",
-				m.name, sentence.Duration(restartWait), whyStopped(before, v))
+				m.name, wording.Duration(restartWait), whyStopped(before, v))
 		}
 		return false, nil
 	})
@@ -98,5 +97,5 @@ func whyStopped(before, now *api.VolumeView) string {
 			stopped = u
 		}
 	}
-	return suggest.Command("job why", stopped.Namespace, stopped.JobID)
+	return wording.Command("job why", stopped.Namespace, stopped.JobID)
 }

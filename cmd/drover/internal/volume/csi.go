@@ -14,8 +14,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -104,10 +103,10 @@ func csiCreateFlags(a *cli.App, cmd *cobra.Command) func(*api.VolumeCreateReques
 func csiFields(v *api.VolumeView) []string {
 	capacity := "-"
 	if v.Capacity > 0 {
-		capacity = humanize.Bytes(v.Capacity)
+		capacity = cli.Bytes(v.Capacity)
 	}
 	if v.Status == api.VolumeExpanding {
-		capacity += ", growing to " + humanize.Bytes(v.CapacityMinMB<<20)
+		capacity += ", growing to " + cli.Bytes(v.CapacityMinMB<<20)
 	}
 	var topologies []string
 	for _, t := range v.CSI.Topologies {
@@ -124,11 +123,11 @@ func csiFields(v *api.VolumeView) []string {
 		options = append(options, fmt.Sprint("gid ", v.GID))
 	}
 
-	fields := []string{"Plugin", v.CSI.PluginID, "External ID", humanize.OrDash(v.CSI.ExternalID), "Capacity", capacity,
-		"Topology", humanize.OrDash(strings.Join(topologies, " or ")),
-		"Mount Options", humanize.OrDash(strings.Join(options, ", "))}
+	fields := []string{"Plugin", v.CSI.PluginID, "External ID", cli.OrDash(v.CSI.ExternalID), "Capacity", capacity,
+		"Topology", cli.OrDash(strings.Join(topologies, " or ")),
+		"Mount Options", cli.OrDash(strings.Join(options, ", "))}
 	if u := v.Usage; u != nil {
-		usage := humanize.Bytes(u.UsedBytes) + " of " + humanize.Bytes(u.TotalBytes)
+		usage := cli.Bytes(u.UsedBytes) + " of " + cli.Bytes(u.TotalBytes)
 		if u.TotalInodes > 0 {
 			usage += fmt.Sprintf(", %d of %d inodes", u.UsedInodes, u.TotalInodes)
 		}
@@ -144,7 +143,7 @@ func writeClaims(w io.Writer, v *api.VolumeView) error {
 	case v.Problem != "":
 		fmt.Fprintf(w, "\nThe last operation failed: %s\n", v.Problem)
 	case v.Status == api.VolumeUnavailable:
-		fmt.Fprintf(w, "\nIts plugin is not healthy. See %s\n", suggest.Command("plugin status", "", v.CSI.PluginID))
+		fmt.Fprintf(w, "\nIts plugin is not healthy. See %s\n", wording.Command("plugin status", "", v.CSI.PluginID))
 	}
 	claims := slices.Concat(v.CSI.Claims, v.CSI.Abandoned)
 	if len(claims) == 0 {
@@ -156,8 +155,8 @@ func writeClaims(w io.Writer, v *api.VolumeView) error {
 		Columns: []cli.Column[state.CSIClaim]{
 			{Header: "Node", Cell: func(c state.CSIClaim) string { return c.NodeName }},
 			{Header: "State", Cell: func(c state.CSIClaim) string { return c.State }},
-			{Header: "Access Mode", Cell: func(c state.CSIClaim) string { return humanize.OrDash(c.AccessMode) }},
-			{Header: "Problem", Cell: func(c state.CSIClaim) string { return humanize.OrDash(c.Problem) }},
+			{Header: "Access Mode", Cell: func(c state.CSIClaim) string { return cli.OrDash(c.AccessMode) }},
+			{Header: "Problem", Cell: func(c state.CSIClaim) string { return cli.OrDash(c.Problem) }},
 		},
 	}.WriteTable(w, false)
 }
@@ -172,7 +171,7 @@ func (m *volumeMonitor) retrying(problem string) error {
 		m.retryingSince = time.Now()
 	case time.Since(m.retryingSince) > pluginPatience:
 		return fmt.Errorf("volume %q: %s\n  The cluster keeps trying. See %s", m.name, problem,
-			suggest.Command("volume status", cmp.Or(m.namespace, m.Namespace), m.name))
+			wording.Command("volume status", cmp.Or(m.namespace, m.Namespace), m.name))
 	}
 	m.progress("retrying: " + problem)
 	return nil
@@ -188,7 +187,7 @@ func (m *volumeMonitor) csiReady(v *api.VolumeView) (done bool, err error) {
 	}
 	size := ""
 	if v.Capacity > 0 {
-		size = " and " + humanize.Bytes(v.Capacity)
+		size = " and " + cli.Bytes(v.Capacity)
 	}
 	_, err = fmt.Fprintf(m.Out, "Volume %q is ready, with the external ID %s%s.\n", m.name, v.CSI.ExternalID, size)
 	if v.CSI.NodeExpansion {

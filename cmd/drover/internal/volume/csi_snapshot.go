@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // maxSnapshotPages ends the listing of a plugin that never stops returning a next page.
@@ -54,13 +53,13 @@ func csiSnapshotList(all []api.CSISnapshot) cli.List[api.CSISnapshot] {
 		Items: all, Empty: "No snapshots.", Name: func(s api.CSISnapshot) string { return s.ID },
 		Columns: []cli.Column[api.CSISnapshot]{
 			{Header: "ID", Cell: func(s api.CSISnapshot) string { return s.ID }},
-			{Header: "Volume", Cell: func(s api.CSISnapshot) string { return humanize.OrDash(s.SourceVolumeID) }},
+			{Header: "Volume", Cell: func(s api.CSISnapshot) string { return cli.OrDash(s.SourceVolumeID) }},
 			{Header: "External ID", Cell: func(s api.CSISnapshot) string { return s.ExternalSourceVolumeID }},
 			{Header: "Taken", Cell: func(s api.CSISnapshot) string {
-				return humanize.Time(s.CreateTime * int64(time.Second))
+				return cli.Time(s.CreateTime * int64(time.Second))
 			}},
-			{Header: "Size", Cell: func(s api.CSISnapshot) string { return humanize.Bytes(s.SizeBytes) }},
-			{Header: "Ready", Cell: func(s api.CSISnapshot) string { return humanize.YesNo(s.IsReady) }},
+			{Header: "Size", Cell: func(s api.CSISnapshot) string { return cli.Bytes(s.SizeBytes) }},
+			{Header: "Ready", Cell: func(s api.CSISnapshot) string { return cli.YesNo(s.IsReady) }},
 		},
 	}
 }

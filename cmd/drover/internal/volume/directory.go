@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 // directoryKind handles the volumes that are plain directories.
@@ -19,12 +19,12 @@ func directoryKind() kind {
 func directoryFields(v *api.VolumeView) []string {
 	capacity, requested := "-", "-"
 	if mb := v.RequestedMB(); mb > 0 {
-		requested = humanize.Bytes(mb<<20) + ", not enforced on disk"
+		requested = cli.Bytes(mb<<20) + ", not enforced on disk"
 	}
 	if v.Capacity > 0 {
-		capacity = humanize.Bytes(v.Capacity) + ", shared with the rest of its file system"
+		capacity = cli.Bytes(v.Capacity) + ", shared with the rest of its file system"
 	}
-	return []string{"Node", formatVolumeNodes(v), "Path", humanize.OrDash(v.Path), "Capacity", capacity,
+	return []string{"Node", formatVolumeNodes(v), "Path", cli.OrDash(v.Path), "Capacity", capacity,
 		"Requested", requested}
 }
 

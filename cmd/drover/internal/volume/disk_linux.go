@@ -18,8 +18,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
@@ -130,15 +129,15 @@ func (d *disk) list(context.Context, []string) error {
 		Items: d.images, Empty: "The storage pool has no volumes.",
 		Name: func(i diskImage) string { return cmp.Or(i.Name, i.ID) },
 		Columns: []cli.Column[diskImage]{
-			{Header: "Name", Cell: func(i diskImage) string { return humanize.OrDash(i.Name) }},
-			{Header: "Namespace", Cell: func(i diskImage) string { return humanize.OrDash(i.Namespace) }},
+			{Header: "Name", Cell: func(i diskImage) string { return cli.OrDash(i.Name) }},
+			{Header: "Namespace", Cell: func(i diskImage) string { return cli.OrDash(i.Namespace) }},
 			{Header: "ID", Cell: func(i diskImage) string { return fmt.Sprintf("%.8s", i.ID) }},
 			{Header: "Role", Cell: func(i diskImage) string { return cmp.Or(i.Problem, i.Role) }},
 			{Header: "Generation", Cell: func(i diskImage) string { return fmt.Sprint(i.Generation) }},
-			{Header: "Capacity", Cell: func(i diskImage) string { return humanize.Bytes(i.CapacityBytes) }},
-			{Header: "Modified", Cell: func(i diskImage) string { return humanize.Time(i.Modified.UnixNano()) }},
+			{Header: "Capacity", Cell: func(i diskImage) string { return cli.Bytes(i.CapacityBytes) }},
+			{Header: "Modified", Cell: func(i diskImage) string { return cli.Time(i.Modified.UnixNano()) }},
 			{Header: "Snapshots", Cell: func(i diskImage) string {
-				return humanize.OrDash(strings.Join(i.Snapshots, ", "))
+				return cli.OrDash(strings.Join(i.Snapshots, ", "))
 			}},
 		},
 	})
@@ -155,7 +154,7 @@ func (d *disk) find(name string) (diskImage, error) {
 		return found[0], nil
 	}
 	return diskImage{}, fmt.Errorf("%d volumes in the storage pool match %q\n  Use an ID from `%s`", len(found), name,
-		suggest.Command("volume disk list", "", d.dir))
+		wording.Command("volume disk list", "", d.dir))
 }
 
 func (d *disk) check(ctx context.Context, args []string) error {
@@ -179,7 +178,7 @@ func (d *disk) check(ctx context.Context, args []string) error {
 	}
 
 	if failed > 0 {
-		return fmt.Errorf("%d of %s failed the check", failed, humanize.Plural(len(images), "volume"))
+		return fmt.Errorf("%d of %s failed the check", failed, cli.Plural(len(images), "volume"))
 	}
 	return nil
 }

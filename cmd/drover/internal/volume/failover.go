@@ -10,9 +10,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/cause"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 func newVolumeFailover(a *cli.App) *cobra.Command {
@@ -106,7 +106,7 @@ func failoverTarget(v *api.VolumeView, nodeID string) (target *api.VolumeMember,
 		which = "no replica on that node"
 	}
 	return nil, fmt.Errorf("volume %q has %s\n  See `%s`", v.Name, which,
-		suggest.Command("volume status", v.Namespace, v.Name))
+		wording.Command("volume status", v.Namespace, v.Name))
 }
 
 // promoted reports whether the new primary is ready.

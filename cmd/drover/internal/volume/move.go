@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // volumePollInterval is how often a volume is polled while it is being created or moved.
@@ -99,7 +99,7 @@ func (m *volumeMonitor) until(ctx context.Context, finished func(*api.VolumeView
 		switch {
 		case ctx.Err() != nil:
 			_, err := fmt.Fprintf(m.Out, "Detached; the operation continues. See %s\n",
-				suggest.Command("volume status", cmp.Or(m.namespace, m.Namespace), m.name))
+				wording.Command("volume status", cmp.Or(m.namespace, m.Namespace), m.name))
 			return err
 		case err == nil:
 			m.failingSince = time.Time{}

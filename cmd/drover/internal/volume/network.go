@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func networkKind() kind {
@@ -42,7 +41,7 @@ func networkFields(v *api.VolumeView) []string {
 	if v.Network == nil {
 		return nil
 	}
-	fields := []string{"Source", v.Network.Source, "Options", humanize.OrDash(strings.Join(v.Network.Options, ","))}
+	fields := []string{"Source", v.Network.Source, "Options", cli.OrDash(strings.Join(v.Network.Options, ","))}
 	if v.Type == api.VolumeTypeSMB {
 		fields = append(fields, "Credentials", cmp.Or(v.Network.Credentials, "none (guest)"))
 	}

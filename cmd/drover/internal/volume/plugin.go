@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
 )
 
@@ -66,7 +65,7 @@ func listPlugins(ctx context.Context, a *cli.App, c *api.Client, s cli.Output, r
 		Name: func(p api.CSIPlugin) string { return p.ID },
 		Columns: []cli.Column[api.CSIPlugin]{
 			{Header: "ID", Cell: func(p api.CSIPlugin) string { return p.ID }},
-			{Header: "Provider", Cell: func(p api.CSIPlugin) string { return humanize.OrDash(p.Provider) }},
+			{Header: "Provider", Cell: func(p api.CSIPlugin) string { return cli.OrDash(p.Provider) }},
 			{Header: "Controllers", Cell: func(p api.CSIPlugin) string { return formatControllers(&p) }},
 			{Header: "Nodes", Cell: func(p api.CSIPlugin) string {
 				return formatHealthy(p.NodesHealthy, p.NodesExpected)
@@ -92,8 +91,8 @@ func writePlugin(w io.Writer, p *api.CSIPlugin, verbose bool) error {
 	byName := func(a, b api.CSIInfo) int { return cmp.Compare(a.NodeName, b.NodeName) }
 	controllers := slices.SortedFunc(maps.Values(p.Controllers), byName)
 	nodes := slices.SortedFunc(maps.Values(p.Nodes), byName)
-	fields := []string{"ID", p.ID, "Namespace", p.Namespace, "Provider", humanize.OrDash(p.Provider),
-		"Version", humanize.OrDash(p.Version), "Controllers", formatControllers(p),
+	fields := []string{"ID", p.ID, "Namespace", p.Namespace, "Provider", cli.OrDash(p.Provider),
+		"Version", cli.OrDash(p.Version), "Controllers", formatControllers(p),
 		"Nodes", formatHealthy(p.NodesHealthy, p.NodesExpected), "Volumes", fmt.Sprint(p.Volumes)}
 	if verbose {
 		fields = append(fields, "Controller Capabilities", formatCapabilities(controllers),
@@ -112,7 +111,7 @@ func formatCapabilities(tasks []api.CSIInfo) string {
 		all = append(all, t.Capabilities...)
 	}
 	slices.Sort(all)
-	return humanize.OrDash(strings.Join(slices.Compact(all), ", "))
+	return cli.OrDash(strings.Join(slices.Compact(all), ", "))
 }
 
 func pluginTasks(tasks []api.CSIInfo, verbose bool) cli.List[api.CSIInfo] {
@@ -126,7 +125,7 @@ func pluginTasks(tasks []api.CSIInfo, verbose bool) cli.List[api.CSIInfo] {
 				}
 				return state.CSIPluginNode
 			}},
-			{Header: "Allocation", Cell: func(t api.CSIInfo) string { return humanize.ShortID(t.AllocID, verbose) }},
+			{Header: "Allocation", Cell: func(t api.CSIInfo) string { return cli.ShortID(t.AllocID, verbose) }},
 			{Header: "Topology", Cell: func(t api.CSIInfo) string {
 				if t.NodeInfo == nil || t.NodeInfo.AccessibleTopology == nil {
 					return "-"

@@ -12,8 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,12 +35,12 @@ func poolCreateFlags(_ *cli.App, cmd *cobra.Command) func(*api.VolumeCreateReque
 
 func poolFields(v *api.VolumeView) []string {
 	p, r := v.Pool, v.Replication
-	fields := []string{"Primary Node", humanize.OrDash(v.NodeName), "Capacity", formatUsage(p),
+	fields := []string{"Primary Node", cli.OrDash(v.NodeName), "Capacity", formatUsage(p),
 		"Replicas", fmt.Sprintf("%d of %d ready", r.Verified, p.Policy.Replicas)}
 	if p.Policy.Replicas > 0 {
-		fields = append(fields, "Replication", "asynchronous, every "+sentence.Duration(p.Policy.Interval()))
+		fields = append(fields, "Replication", "asynchronous, every "+wording.Duration(p.Policy.Interval()))
 	}
-	return append(fields, "Possible Loss", humanize.OrDash(r.LossText), "Failover", r.FailoverText,
+	return append(fields, "Possible Loss", cli.OrDash(r.LossText), "Failover", r.FailoverText,
 		"Snapshots", describeSnapshots(v))
 }
 
@@ -58,12 +57,12 @@ func describeSnapshots(v *api.VolumeView) string {
 }
 
 func formatUsage(p *state.PoolVolume) string {
-	text := humanize.Bytes(p.CapacityMB << 20)
+	text := cli.Bytes(p.CapacityMB << 20)
 	m := p.Primary()
 	if m == nil || !p.Created {
 		return text
 	}
-	text += ", " + humanize.Bytes(m.Status.UsedMB<<20) + " used"
+	text += ", " + cli.Bytes(m.Status.UsedMB<<20) + " used"
 	if p.Grows {
 		text += ", grows as it fills"
 	}
@@ -71,7 +70,7 @@ func formatUsage(p *state.PoolVolume) string {
 		text += " (full)"
 	}
 	if m.Status.CapacityMB > 0 && m.Status.CapacityMB < p.CapacityMB {
-		text += ", growing from " + humanize.Bytes(m.Status.CapacityMB<<20)
+		text += ", growing from " + cli.Bytes(m.Status.CapacityMB<<20)
 	}
 	return text
 }
@@ -79,7 +78,7 @@ func formatUsage(p *state.PoolVolume) string {
 func formatSchedules(schedules []state.SnapshotSchedule) string {
 	var out []string
 	for _, s := range schedules {
-		when := "every " + sentence.Duration(s.Every)
+		when := "every " + wording.Duration(s.Every)
 		if s.Cron != "" {
 			when = fmt.Sprintf("at %q UTC", s.Cron)
 		}
@@ -92,7 +91,7 @@ func formatSchedules(schedules []state.SnapshotSchedule) string {
 func writeReplication(w io.Writer, v *api.VolumeView) error {
 	var rows [][]string
 	for _, m := range v.Replication.Members {
-		rows = append(rows, []string{m.NodeName, m.Role, m.Status, humanize.OrDash(m.LossText)})
+		rows = append(rows, []string{m.NodeName, m.Role, m.Status, cli.OrDash(m.LossText)})
 	}
 	fmt.Fprintln(w)
 	if err := cli.WriteTable(w, "Node|Role|Status|Loss on Failover", rows); err != nil {
@@ -106,7 +105,7 @@ func writeReplication(w io.Writer, v *api.VolumeView) error {
 			result = "did not complete: " + m.Problem
 		}
 		fmt.Fprintf(&text, "\nLast move: from %s to %s at %s, %s.\n", names[m.From], names[m.To],
-			humanize.Time(m.Ended), result)
+			cli.Time(m.Ended), result)
 	}
 	if f := v.Pool.LastFailover; f != nil {
 		how := "automatic"
@@ -114,7 +113,7 @@ func writeReplication(w io.Writer, v *api.VolumeView) error {
 			how = "manual"
 		}
 		fmt.Fprintf(&text, "\nLast failover: from %s to %s at %s, %s.\n%s", names[f.From], names[f.To],
-			humanize.Time(f.Time), how, describeLoss(v))
+			cli.Time(f.Time), how, describeLoss(v))
 	}
 	_, err := io.WriteString(w, text.String())
 	return err
@@ -131,7 +130,7 @@ func describeLoss(v *api.VolumeView) string {
 	text := "An unknown amount of writes was lost, because the age of the replica was not known.\n"
 	if loss, known := f.Loss(); known {
 		text = fmt.Sprintf("At most %s of writes were lost: those after %s.\n",
-			(loss + time.Second - 1).Truncate(time.Second), humanize.Time(f.LostFrom))
+			(loss + time.Second - 1).Truncate(time.Second), cli.Time(f.LostFrom))
 	}
 	switch old, name := v.Pool.Member(f.From), v.Replication.NodeNames[f.From]; {
 	case old == nil:

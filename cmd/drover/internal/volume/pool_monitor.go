@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/sentence"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -33,7 +32,7 @@ func (m *volumeMonitor) poolCreated(v *api.VolumeView) (done bool, err error) {
 	case v.Status == api.VolumeFailed && v.Dir == "":
 		return true,
 			fmt.Errorf("node %s cannot create volume %q: %s\n  It keeps trying; to give up, run `%s`",
-				v.NodeName, m.name, primary.Status.Problem, suggest.Command("volume delete", v.Namespace, m.name))
+				v.NodeName, m.name, primary.Status.Problem, wording.Command("volume delete", v.Namespace, m.name))
 	case v.Pool.ImageFound:
 		return true, fmt.Errorf("volume %q is not created yet. %s", m.name, strings.TrimSpace(describeAwaitedData(v)))
 	case !v.Pool.Created:
@@ -45,7 +44,7 @@ func (m *volumeMonitor) poolCreated(v *api.VolumeView) (done bool, err error) {
 	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n%s", m.name, v.NodeName, describeAwaitedData(v))
 	if n := v.Pool.Policy.Replicas; v.Replication.Verified < n {
 		_, err = fmt.Fprintf(m.Out, "Replicas ready: %d of %d. See %s\n", v.Replication.Verified, n,
-			suggest.Command("volume status", v.Namespace, m.name))
+			wording.Command("volume status", v.Namespace, m.name))
 	}
 	return true, err
 }
@@ -73,8 +72,8 @@ func (m *volumeMonitor) waitForPoolMove(ctx context.Context, before *api.VolumeV
 		case time.Since(switched) > restartWait:
 			return true,
 				fmt.Errorf("volume %q has moved, but its tasks are not running again after %s\n  See `%s`",
-					m.name, sentence.Duration(restartWait),
-					suggest.Command("job why", before.Allocations[0].Namespace, before.Allocations[0].JobID))
+					m.name, wording.Duration(restartWait),
+					wording.Command("job why", before.Allocations[0].Namespace, before.Allocations[0].JobID))
 		default:
 			return false, nil
 		}
@@ -122,7 +121,7 @@ func formatPoolMove(v *api.VolumeView) string {
 		text = "copying the last changes"
 	}
 	if target.Total > 0 {
-		text += fmt.Sprintf(": %s of %s", humanize.Bytes(target.Copied), humanize.Bytes(target.Total))
+		text += fmt.Sprintf(": %s of %s", cli.Bytes(target.Copied), cli.Bytes(target.Total))
 	}
 	if target.Problem != "" {
 		text += "; retrying after: " + target.Problem

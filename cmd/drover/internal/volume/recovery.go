@@ -11,8 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,14 +54,14 @@ func formatOrphanCapacity(o api.OrphanedImage) string {
 	if o.CapacityMB == 0 { // a directory
 		return ""
 	}
-	return humanize.Bytes(o.CapacityMB << 20)
+	return cli.Bytes(o.CapacityMB << 20)
 }
 
 func formatDate(date int64) string {
 	if date == 0 {
 		return ""
 	}
-	return humanize.Time(date)
+	return cli.Time(date)
 }
 
 func formatRole(primary bool) string {
@@ -124,11 +123,11 @@ func mentionOtherDeleted(a *cli.App, namespace, name string, before []api.Orphan
 		return
 	}
 
-	fmt.Fprintf(a.Out, "This is the one that was deleted last, at %s.\n", humanize.Time(same[0].DeletedAt))
+	fmt.Fprintf(a.Out, "This is the one that was deleted last, at %s.\n", cli.Time(same[0].DeletedAt))
 	for _, o := range same[1:] {
-		adopt := fmt.Sprintf("volume adopt --id %.8s --as %s", o.ID, suggest.Quote("old-"+name))
-		fmt.Fprintf(a.Out, "For the one that was deleted at %s: %s\n", humanize.Time(o.DeletedAt),
-			suggest.Command(adopt, namespace, name))
+		adopt := fmt.Sprintf("volume adopt --id %.8s --as %s", o.ID, wording.ShellQuote("old-"+name))
+		fmt.Fprintf(a.Out, "For the one that was deleted at %s: %s\n", cli.Time(o.DeletedAt),
+			wording.Command(adopt, namespace, name))
 	}
 }
 
@@ -184,7 +183,7 @@ func describeAwaitedData(v *api.VolumeView) string {
 		return ""
 	}
 
-	command := func(verb string) string { return suggest.Command("volume "+verb, v.Namespace, v.Name) }
+	command := func(verb string) string { return wording.Command("volume "+verb, v.Namespace, v.Name) }
 	text := "Its former data was lost, so no job may use it yet.\n  To import a backup: " + command("import") + " FILE"
 	if v.RestoreCommand != "" {
 		text += "\n  To restore its off-site backup: " + v.RestoreCommand

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 func newVolumeShare(a *cli.App) *cobra.Command {
@@ -34,7 +33,7 @@ access to volumes in both the owning namespace and the other namespaces.`,
 			if req.Revoke {
 				status = "is no longer shared"
 			}
-			_, err := fmt.Fprintf(a.Out, "Volume %q %s with %s.\n", args[0], status, humanize.Join(req.Namespaces))
+			_, err := fmt.Fprintf(a.Out, "Volume %q %s with %s.\n", args[0], status, cli.Join(req.Namespaces))
 			return err
 		}),
 		ValidArgsFunction: completeVolumes(a),

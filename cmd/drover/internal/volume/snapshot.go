@@ -12,9 +12,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // newVolumeSnapshot returns the `volume snapshot` command. With a volume instead of a subcommand, it is
@@ -110,7 +109,7 @@ func listSnapshots(ctx context.Context, a *cli.App, c *api.Client, s cli.Output,
 	if err != nil {
 		return err
 	}
-	empty := "No snapshots. Take one with: " + suggest.Command("volume snapshot", a.Namespace, volume)
+	empty := "No snapshots. Take one with: " + wording.Command("volume snapshot", a.Namespace, volume)
 	for _, warning := range list.Warnings {
 		fmt.Fprintf(a.Err, "Warning: the list may be incomplete: %s\n", warning)
 		empty = "No snapshots on the nodes that responded."
@@ -120,8 +119,8 @@ func listSnapshots(ctx context.Context, a *cli.App, c *api.Client, s cli.Output,
 		Columns: []cli.Column[api.VolumeSnapshot]{
 			{Header: "Name", Cell: func(s api.VolumeSnapshot) string { return s.Name }},
 			{Header: "Kind", Cell: func(s api.VolumeSnapshot) string { return s.Kind }},
-			{Header: "Taken", Cell: func(s api.VolumeSnapshot) string { return humanize.Time(s.Time) }},
-			{Header: "Size", Cell: func(s api.VolumeSnapshot) string { return humanize.Bytes(s.UsedBytes) }},
+			{Header: "Taken", Cell: func(s api.VolumeSnapshot) string { return cli.Time(s.Time) }},
+			{Header: "Size", Cell: func(s api.VolumeSnapshot) string { return cli.Bytes(s.UsedBytes) }},
 			{Header: "Nodes", Cell: func(s api.VolumeSnapshot) string { return strings.Join(s.NodeNames, ", ") }},
 		},
 	})
@@ -177,7 +176,7 @@ func newSnapshotDelete(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.Out, "Deleted snapshot %q from %s.\n", args[1], humanize.Join(deleted.NodeNames))
+			_, err = fmt.Fprintf(a.Out, "Deleted snapshot %q from %s.\n", args[1], cli.Join(deleted.NodeNames))
 			return err
 		}),
 	}
@@ -258,10 +257,10 @@ func cancelRestore(ctx context.Context, a *cli.App, c *api.Client, volume string
 			fmt.Fprintf(a.Out, "Volume %q has not changed.\n", v.Name)
 			continue
 		}
-		repeat := cmp.Or(cli.OneLine(r.Repeat), suggest.Command("volume restore", v.Namespace, v.Name, v.Snapshot))
+		repeat := cmp.Or(cli.OneLine(r.Repeat), wording.Command("volume restore", v.Namespace, v.Name, v.Snapshot))
 		fmt.Fprintf(a.Out, "Volume %q may have been restored, and then has its previous contents in snapshot %q. Its "+
 			"jobs wait until you run `%s`, or accept its contents with: %s\n", v.Name, r.Previous, repeat,
-			suggest.Command("volume allow-empty", v.Namespace, v.Name))
+			wording.Command("volume allow-empty", v.Namespace, v.Name))
 	}
 	return nil
 }
@@ -285,7 +284,7 @@ func completeSnapshots(a *cli.App) cobra.CompletionFunc {
 				return nil, err
 			}
 			for _, s := range list.Snapshots {
-				out = cli.AppendCompletion(out, word, s.Name, humanize.Time(s.Time))
+				out = cli.AppendCompletion(out, word, s.Name, cli.Time(s.Time))
 			}
 			return out, nil
 		})

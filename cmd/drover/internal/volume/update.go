@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // addSettingFlags adds --capacity and the policy flags, and returns a function that parses them.
@@ -77,7 +76,7 @@ func (m *volumeMonitor) grown(v *api.VolumeView) (done bool, err error) {
 	case primary == nil:
 		return true, fmt.Errorf("volume %q is being deleted", m.name)
 	case primary.Status.CapacityMB >= v.Pool.CapacityMB:
-		_, err := fmt.Fprintf(m.Out, "Its capacity is now %s.\n", humanize.Bytes(v.Pool.CapacityMB<<20))
+		_, err := fmt.Fprintf(m.Out, "Its capacity is now %s.\n", cli.Bytes(v.Pool.CapacityMB<<20))
 		return true, err
 	case v.Status == api.VolumeUnavailable || primary.Status.Problem != "":
 		return true, fmt.Errorf("volume %q has not grown yet: %s: %s\n  It will grow as soon as that is resolved",

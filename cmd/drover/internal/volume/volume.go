@@ -14,9 +14,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
-	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // NewCommand returns the `volume` command.
@@ -96,10 +95,10 @@ func listVolumes(ctx context.Context, a *cli.App, c *api.Client, s cli.Output, r
 			{Header: "Node", Cell: func(v api.VolumeView) string { return formatVolumeNodes(&v) }},
 			{Header: "Status", Cell: func(v api.VolumeView) string { return formatStatus(&v) }},
 			{Header: "Used By", Cell: func(v api.VolumeView) string {
-				return humanize.OrDash(strings.Join(volumeUsers(&v), ", "))
+				return cli.OrDash(strings.Join(volumeUsers(&v), ", "))
 			}},
 			{Header: "Namespace", Cell: func(v api.VolumeView) string { return formatVolumeOwner(&v) }},
-			{Header: "Type", Cell: func(v api.VolumeView) string { return humanize.OrDash(v.Type) }},
+			{Header: "Type", Cell: func(v api.VolumeView) string { return cli.OrDash(v.Type) }},
 			{Header: "Capacity", Cell: formatListCapacity},
 			{Header: "Replicas", Cell: func(v api.VolumeView) string {
 				if v.Replication == nil {
@@ -115,25 +114,25 @@ func listVolumes(ctx context.Context, a *cli.App, c *api.Client, s cli.Output, r
 func formatListCapacity(v api.VolumeView) string {
 	switch {
 	case v.Pool != nil:
-		return humanize.Bytes(v.Pool.CapacityMB << 20)
+		return cli.Bytes(v.Pool.CapacityMB << 20)
 	case v.CSI != nil && v.Capacity > 0:
-		return humanize.Bytes(v.Capacity)
+		return cli.Bytes(v.Capacity)
 	}
 	return "-"
 }
 
 func formatVolumeNodes(v *api.VolumeView) string {
-	return humanize.OrDash(cmp.Or(v.NodeName, strings.Join(v.NodeNames, ", ")))
+	return cli.OrDash(cmp.Or(v.NodeName, strings.Join(v.NodeNames, ", ")))
 }
 
 func formatVolumeOwner(v *api.VolumeView) string {
 	switch {
 	case v.Unclaimed:
-		return humanize.OrDash(v.Namespace) + " (unclaimed)"
+		return cli.OrDash(v.Namespace) + " (unclaimed)"
 	case len(v.SharedWith) > 0:
 		return v.Namespace + " (shared with " + strings.Join(v.SharedWith, ", ") + ")"
 	}
-	return humanize.OrDash(v.Namespace)
+	return cli.OrDash(v.Namespace)
 }
 
 func volumeUsers(v *api.VolumeView) (names []string) {
@@ -179,14 +178,14 @@ func writeVolume(w io.Writer, v *api.VolumeView) error {
 	if v.Status == api.VolumeMoving {
 		status += " to " + v.MovingTo + formatCopyProgress(v)
 	}
-	fields := []string{"Name", v.Name, "Namespace", formatVolumeOwner(v), "Type", humanize.OrDash(v.Type),
+	fields := []string{"Name", v.Name, "Namespace", formatVolumeOwner(v), "Type", cli.OrDash(v.Type),
 		"Status", status}
 	k := kindOf(v.Type)
 	if k.fields != nil {
 		fields = append(fields, k.fields(v)...)
 	}
-	fields = append(fields, "Access Modes", humanize.OrDash(strings.Join(v.AccessModes, ", ")),
-		"Used By", humanize.OrDash(strings.Join(volumeUsers(v), ", ")))
+	fields = append(fields, "Access Modes", cli.OrDash(strings.Join(v.AccessModes, ", ")),
+		"Used By", cli.OrDash(strings.Join(volumeUsers(v), ", ")))
 	if err := cli.WriteKeyValues(w, fields...); err != nil {
 		return err
 	}
@@ -208,7 +207,7 @@ func formatCopyProgress(v *api.VolumeView) string {
 	if v.Copy == nil || v.Copy.Total == 0 {
 		return ""
 	}
-	return fmt.Sprintf(": %s of %s", humanize.Bytes(v.Copy.Copied), humanize.Bytes(v.Copy.Total))
+	return fmt.Sprintf(": %s of %s", cli.Bytes(v.Copy.Copied), cli.Bytes(v.Copy.Total))
 }
 
 func newVolumeDelete(a *cli.App) *cobra.Command {
@@ -275,7 +274,7 @@ func deleteVolume(ctx context.Context, a *cli.App, c *api.Client, name string, f
 			return false, nil
 		}
 		_, err := fmt.Fprintf(a.Out, "Volume %q is being deleted; a node has not removed its data yet. See %s\n", name,
-			suggest.Command("volume status", m.namespace, name))
+			wording.Command("volume status", m.namespace, name))
 		return true, err
 	})
 	if errors.Is(err, api.ErrNotFound) {
@@ -283,7 +282,7 @@ func deleteVolume(ctx context.Context, a *cli.App, c *api.Client, name string, f
 	}
 	if err == nil && canUndo {
 		_, err = fmt.Fprintf(a.Out, "To undo that within seven days, unless its space is needed: %s\n",
-			suggest.Command("volume adopt", m.namespace, name))
+			wording.Command("volume adopt", m.namespace, name))
 	}
 	return err
 }

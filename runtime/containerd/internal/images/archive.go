@@ -21,10 +21,10 @@ import (
 	specs "github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/imageimport"
-	"github.com/drover-io/drover/internal/jsonsize"
+	"github.com/drover-io/drover/internal/sizeof"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -184,8 +184,8 @@ func readJSON(r io.Reader, size int64, into any) error {
 
 // checkValues rejects a metadata file that would take too much memory to decode.
 func checkValues(text []byte) error {
-	limit := jsonsize.Size{Values: 4 * maxJSONElements, Elements: maxJSONElements}
-	if _, err := jsonsize.Measure(text, limit); err != nil {
+	limit := sizeof.JSONSize{Values: 4 * maxJSONElements, Elements: maxJSONElements}
+	if _, err := sizeof.JSON(text, limit); err != nil {
 		return fmt.Errorf("%w: a metadata file %w", runtime.ErrBadImage, err)
 	}
 	return nil

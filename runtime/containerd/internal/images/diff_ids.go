@@ -17,7 +17,6 @@ import (
 
 	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // chainTextBytes is the length of "PARENT DIFFID", whose digest names the snapshot of an upper layer. A bottom layer
@@ -50,7 +49,7 @@ func (t *Tree) VerifyDiffIDs(ctx context.Context, config ocispec.Descriptor, blo
 		err := t.verifyDiffID(ctx, blobs[i], id)
 		switch {
 		case err == nil:
-		case errors.Is(err, archive.ErrBusy), ctx.Err() != nil, daemonerr.IsUnavailable(err):
+		case errors.Is(err, archive.ErrBusy), ctx.Err() != nil, IsDaemonUnavailable(err):
 			return err
 		default:
 			return fmt.Errorf("%w: layer %d: %w; save the image again", runtime.ErrBadImage, i+1, err)

@@ -8,7 +8,7 @@ import (
 	specs "github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

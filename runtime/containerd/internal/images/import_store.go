@@ -12,9 +12,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/imageimport"
+	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // ImportStore wraps the content store for one import. It writes under unique refs, so that concurrent imports and the
@@ -108,10 +107,10 @@ func (i *ImportStore) Classify(err error) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.failed != nil && !errors.Is(i.failed, context.Canceled) {
-		return daemonerr.Wrap(i.failed, "import image: write content")
+		return WrapDaemonError(i.failed, "import image: write content")
 	}
-	if daemonerr.IsUnavailable(err) {
-		return daemonerr.Wrap(err, "import image")
+	if IsDaemonUnavailable(err) {
+		return WrapDaemonError(err, "import image")
 	}
 	return fmt.Errorf("import image: %w", err)
 }

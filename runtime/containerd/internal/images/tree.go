@@ -14,7 +14,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/state"
 )
 
@@ -105,7 +104,7 @@ func childrenOf(ctx context.Context, cs content.Store, d ocispec.Descriptor) ([]
 	}
 	d.Data = nil // do not trust inline data
 	children, err := c8dimages.Children(ctx, cs, d)
-	if err != nil && !daemonerr.IsUnavailable(err) && !errdefs.IsNotFound(err) {
+	if err != nil && !IsDaemonUnavailable(err) && !errdefs.IsNotFound(err) {
 		return nil, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
 	}
 	return children, err

@@ -9,19 +9,17 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/drover-io/drover/runtime/containerd/exitnote"
 )
 
 // UnknownCode is reported if the kernel has not kept the exit code of an adopted container. No process exits with it.
 const UnknownCode = 256
 
 // heldFile returns the path of the agent's record for a container.
-func heldFile(id string) string { return os.Getenv(exitnote.DirEnv) + "/.." + HeldDir + id }
+func heldFile(id string) string { return os.Getenv(ExitNoteDirEnv) + "/.." + HeldDir + id }
 
 // awaitsAdoption reports whether a running agent will ask a new shim to adopt a container.
 func awaitsAdoption(id string) bool {
-	if exists(os.Getenv(exitnote.DirEnv) + "/" + id) {
+	if exists(os.Getenv(ExitNoteDirEnv) + "/" + id) {
 		return false
 	}
 

@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/drover-io/drover/runtime/containerd/exitnote"
 )
 
 const (
@@ -229,9 +227,9 @@ func (c *container) kill(ctx context.Context, sig unix.Signal, all bool) error {
 
 // finish does what must precede the report that the main process has exited.
 func (c *container) finish() {
-	if dir := os.Getenv(exitnote.DirEnv); dir != "" {
+	if dir := os.Getenv(ExitNoteDirEnv); dir != "" {
 		oom := (&cgroupReader{cgroup: c.cgroup}).oomKills() > 0
-		warn(exitnote.Write(dir, c.id, exitnote.Note{Code: uint32(c.main.code), At: c.main.exitedAt.UTC(), OOM: oom}))
+		warn(WriteExitNote(dir, c.id, ExitNote{Code: uint32(c.main.code), At: c.main.exitedAt.UTC(), OOM: oom}))
 	}
 
 	// The kernel kills the other processes only if the container has its own PID namespace.

@@ -18,8 +18,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/anypb"
-
-	"github.com/drover-io/drover/runtime/containerd/exitnote"
 )
 
 // children is shared, because a reaper collects all children of the process.
@@ -69,7 +67,7 @@ func createRequest(t *testing.T, onCreate string) *taskapi.CreateTaskRequest {
 	t.Helper()
 	must(t, unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
 	dir := writeFiles(t, map[string]string{"runc": "#!/bin/sh\n[ $7 = create ] || exit 0\n" + onCreate, "out": ""})
-	t.Setenv(exitnote.DirEnv, dir)
+	t.Setenv(ExitNoteDirEnv, dir)
 
 	packed, err := anypb.New(&options.Options{BinaryName: dir + "/runc"})
 	must(t, err)
@@ -89,7 +87,7 @@ func TestExitBeforeRuncReturns(t *testing.T) {
 
 	exit, err := client.Wait(t.Context(), &taskapi.WaitRequest{ID: "c"})
 	must(t, err)
-	note, _, err := exitnote.Read(request.Bundle, "c")
+	note, _, err := ReadExitNote(request.Bundle, "c")
 	must(t, err)
 	output, err := os.ReadFile(request.Stdout)
 	must(t, err)

@@ -1,3 +1,0 @@
-// Package images manages a node's share of the cluster's images. It keeps the imported ones in sync with the cluster's
-// state, reports the pulled ones to the leader (see internal/imageshare), and transfers both between nodes.
-package images

@@ -1,2 +1,0 @@
-// Package backup saves scheduled snapshots of a server's state to a directory and prunes old ones.
-package backup

@@ -1,5 +1,0 @@
-// Package imagedir is the leader's directory of pulled images; see internal/imageshare for the protocol.
-//
-// It is rebuilt from the nodes' reports in each term; only the digests of unpinned tags are in the Raft log. A node is
-// trusted, as a source and as a recipient, only for the images of jobs that may run in its node pool.
-package imagedir

@@ -1,3 +1,0 @@
-// Package nettable derives the network table (nodes, services and routes) from a server's state and serves it to
-// nodes as incremental updates.
-package nettable

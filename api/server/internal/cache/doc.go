@@ -1,2 +1,0 @@
-// Package cache implements the response cache of the API server.
-package cache

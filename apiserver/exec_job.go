@@ -1,0 +1,158 @@
+package apiserver
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"uuid"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+func startExecJob(c *call, req *api.ExecJobRequest) (*api.ExecJobResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	job, err := c.job(snap)
+	if err != nil {
+		return nil, err
+	}
+
+	v := versionToCopy(snap, job)
+	target, err := taskToCopy(v, req)
+	if err != nil {
+		return nil, err
+	}
+
+	// A task that is not meant to be running gives the caller nothing, so neither may its copy.
+	dormant := !target.isMeantToRun(job)
+	if dormant {
+		if err := c.checkMounts(v); err != nil {
+			return nil, err
+		}
+	}
+	revives := dormant && len(c.privileges(snap, v)) > 0
+	if err := c.checkNodeAccess(job, target.task, revives); err != nil {
+		return nil, err
+	}
+
+	if name := unlocatedVolume(snap, v, v.Group(target.group)); name != "" {
+		return nil, api.NewError(api.CodeConflict, "start the job once, or use a volume from `drover volume create`",
+			"job %s has never used volume %q, and could start on a node that lacks your changes", job.ID, name)
+	}
+
+	res, err := propose[state.RegisterJobResult](c, state.StartExecJob{
+		RequestID: c.requestID, Namespace: v.Namespace, JobID: v.ID, Version: v.Version, VersionIndex: v.JobModifyIndex,
+		Group: target.group, Task: target.task.Name, RunID: state.ExecJobID(v.ID, uuid.New().String()[:8]),
+		Time: c.s.b.Now(),
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	run := c.s.b.State.Snapshot().Job(res.Namespace, res.JobID)
+	if run.IdleTask() == "" {
+		return nil, api.NewError(api.CodeConflict, "try again", "job %s has already been deleted", res.JobID)
+	}
+	return execJobResponse(run), nil
+}
+
+func stopExecJob(c *call) (*api.ExecJobResponse, error) {
+	run, err := c.job(c.s.b.State.Snapshot())
+	if err != nil {
+		return nil, err
+	}
+	if run.IdleTask() == "" {
+		return nil, api.NewError(api.CodeInvalid, "", "job %s was not started by `drover exec --new`", run.ID)
+	}
+	if err := c.checkNodeAccess(run, run.OneOffTask(), false); err != nil {
+		return nil, err
+	}
+
+	_, err = c.commit(state.StopJob{
+		RequestID: c.requestID, Namespace: run.Namespace, JobID: run.ID, Purge: true, Time: c.s.b.Now(),
+	})
+	return execJobResponse(run), err
+}
+
+// checkNodeAccess is like checkNodeExec for a copy of a task. revives is set if the task is privileged and dormant.
+func (c *call) checkNodeAccess(job *state.Job, task *state.Task, revives bool) error {
+	reachesNode := revives || task.Driver == "raw_exec"
+	if !reachesNode || c.grant.Allows(api.CapAllocNodeExec, job.Namespace) {
+		return nil
+	}
+
+	err := c.permissionDenied(api.CapAllocNodeExec, job.Namespace)
+	if revives {
+		err.Message += ": the job is privileged, and the task is stopped or does not run continuously"
+	} else {
+		err.Message += ": raw_exec tasks run directly on their node"
+	}
+	c.audit(c.r.URL.Path, err)
+	return err
+}
+
+func execJobResponse(run *state.Job) *api.ExecJobResponse {
+	o := run.OneOff
+	return &api.ExecJobResponse{
+		Namespace: run.Namespace, JobID: run.ID, Task: o.Task, Version: o.Version, ReadOnly: o.ReadOnly,
+	}
+}
+
+// versionToCopy returns the current version of a job, or the stable one while a migration holds the current one back.
+func versionToCopy(snap *state.Snapshot, job *state.Job) *state.Job {
+	var stable *state.Job
+	if job.Rollout.AwaitsBefore() || len(snap.PendingHooks(job)) > 0 {
+		stable = snap.StableVersion(job, "")
+	}
+	return cmp.Or(stable, snap.JobVersion(job.Namespace, job.ID, job.Version), job)
+}
+
+// groupTask is a task and the name of its group.
+type groupTask struct {
+	group string
+	task  *state.Task
+}
+
+// isMeantToRun reports whether the current version of a job keeps the task running.
+func (t groupTask) isMeantToRun(job *state.Job) bool {
+	g := job.Group(t.group)
+	if job.Stop || state.RunsToEnd(job.Type) || g == nil || job.CountInForce(g) == 0 || g.MayComplete() {
+		return false
+	}
+	return t.task.Lifecycle == nil || t.task.Lifecycle.Sidecar
+}
+
+// taskToCopy returns the only task that matches a request. A task with a lifecycle must be named.
+func taskToCopy(job *state.Job, req *api.ExecJobRequest) (groupTask, error) {
+	const maxListed = 10
+
+	var matches []groupTask
+	var choices []string
+	for _, g := range job.TaskGroups {
+		for i, t := range g.Tasks {
+			choice := "--task " + t.Name
+			if len(job.TaskGroups) > 1 {
+				choice = "--group " + g.Name + " " + choice
+			}
+			choices = append(choices, choice)
+
+			selected := t.Name == req.Task || req.Task == "" && t.Lifecycle == nil
+			if selected && cmp.Or(req.Group, g.Name) == g.Name {
+				matches = append(matches, groupTask{g.Name, &g.Tasks[i]})
+			}
+		}
+	}
+	if len(matches) == 1 {
+		return matches[0], nil
+	}
+
+	problem := "several tasks"
+	if len(matches) == 0 {
+		problem = "no such task"
+	}
+	if len(choices) > maxListed {
+		choices = slices.Replace(choices, maxListed, len(choices), "…")
+	}
+	return groupTask{}, api.NewError(api.CodeInvalid, "choose one of: "+strings.Join(choices, ", "), "job %s has %s",
+		job.ID, problem)
+}

@@ -1,0 +1,78 @@
+package apiserver
+
+import (
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Metric describes one metric. Both /v1/metrics and docs/reference/metrics.md are generated from these descriptions.
+type Metric struct {
+	Name   string
+	Kind   string   // "counter", "gauge" or "histogram"
+	Unit   string   // "" for plain numbers
+	Labels []string // in the order of their values
+	On     string   // the agents that serve it: an On constant
+	Help   string   // one sentence
+}
+
+// Kinds of metrics.
+const (
+	KindCounter   = "counter"
+	KindGauge     = "gauge"
+	KindHistogram = "histogram"
+)
+
+// Agents that serve a metric.
+const (
+	OnAgent  = "agent"
+	OnServer = "server"
+	OnClient = "client"
+)
+
+// Metrics returns the metrics of the HTTP server. Package agent adds its own.
+func Metrics() []Metric {
+	route := []string{"route"}
+	return []Metric{
+		{"drover_http_requests_total", KindCounter, "", []string{"route", "code"}, OnAgent,
+			"HTTP requests served, by route and HTTP status; the status is aborted if the connection was interrupted."},
+		{"drover_http_request_seconds", KindHistogram, "seconds", route, OnAgent,
+			"Time to serve a request, including blocking queries and streams."},
+		{"drover_http_forwarded_total", KindCounter, "", route, OnAgent, "HTTP requests forwarded to another agent."},
+		{"drover_http_panics_total", KindCounter, "", nil, OnAgent,
+			"Handlers that panicked; each is a bug in Drover."},
+		{"drover_http_slow_readers_total", KindCounter, "", nil, OnAgent,
+			"Event stream clients that were disconnected because they fell behind."},
+		{"drover_http_watchers", KindGauge, "", nil, OnAgent, "Blocking queries that are currently waiting."},
+	}
+}
+
+// MetricNamed returns the named metric from list, or the zero Metric if it is not found.
+func MetricNamed(list []Metric, name string) Metric {
+	for _, m := range list {
+		if m.Name == name {
+			return m
+		}
+	}
+	return Metric{}
+}
+
+// Desc returns the Prometheus descriptor of the metric.
+func (m Metric) Desc() *prometheus.Desc {
+	return prometheus.NewDesc(m.Name, m.Help, slices.Clone(m.Labels), nil)
+}
+
+// Counter returns a new counter for the metric.
+func (m Metric) Counter() *prometheus.CounterVec {
+	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: m.Name, Help: m.Help}, m.Labels)
+}
+
+// Histogram returns a new histogram for the metric.
+func (m Metric) Histogram(buckets ...float64) *prometheus.HistogramVec {
+	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: m.Name, Help: m.Help, Buckets: buckets}, m.Labels)
+}
+
+// GaugeFunc returns a new gauge that gets its value from read.
+func (m Metric) GaugeFunc(read func() float64) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: m.Name, Help: m.Help}, read)
+}

@@ -1,0 +1,198 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/jobspecs/kubernetes"
+	"github.com/drover-io/drover/state"
+)
+
+// applyOptions holds the flags of `apply`.
+type applyOptions struct {
+	file      job.FileOptions
+	pin       job.PinOptions
+	paths     []string
+	recursive bool
+	prune     bool
+	dryRun    bool
+	wait      bool
+	yes       bool
+	mayMove   bool
+	timeout   time.Duration
+	stack     string
+	flags     *pflag.FlagSet
+	git       *GitRun // nil unless the leader runs the command
+	skipped   skippedFiles
+
+	skip          []string
+	updateSecrets bool
+	converted     *kubernetes.Result // nil if the input has no manifests
+
+	compose    composeOptions
+	build      buildOptions
+	project    *compose.Result // nil if the input has no Compose files
+	projectJob *state.Job
+	orphans    []string // services of the stored job that the project lacks
+
+	storedProject *state.Job // nil if the project is new
+	pull          bool
+	projectInput  compose.Input
+	versioned     []*versionedSet   // see planVersioned
+	copyNodes     map[string]string // see planCopies
+}
+
+// converts reports whether the input has manifests or a Compose project.
+func (o *applyOptions) converts() bool { return o.converted != nil || o.project != nil }
+
+// NewApplyCommand returns the `apply` command.
+func NewApplyCommand(a *cli.App) *cobra.Command { return newApplyCommand(a, nil) }
+
+func newApplyCommand(a *cli.App, git *GitRun) *cobra.Command {
+	o := applyOptions{git: git}
+	cmd := &cobra.Command{
+		Use:   "apply -f <path>",
+		Short: "Run or update all jobs in a set of files or directories",
+		Long: `Register the jobs in the given files, or in all job files (*.hcl, *.nomad, *.json)
+of a directory. The change is atomic: either all jobs are registered or none are.
+Files in a directory that define no job, such as variable files, are skipped.
+
+Kubernetes manifests (*.yaml, *.yml, *.json) run as the jobs that "drover convert"
+writes for them. In a directory, they are read only if it has no job files. Each
+Secret is stored as the variable secrets/NAME. Later applies add new items, but
+change or remove stored ones only with --update-secrets. Removing any other
+object from a job, such as an Ingress, requires --prune.
+
+A Compose project runs as one job, in a stack of the same name. Later files
+override earlier ones. In a directory without job files or manifests, compose.yml
+and compose.override.yml are read. Secrets, private keys, the values of env_file
+and passwords are stored as variables, and follow the files.
+Removing a service requires --prune, which stops no other job without --stack.
+Services with "build" are built and then imported or pushed, as by "drover deploy".
+Other services keep their image until its name changes or you add --pull.
+
+Env files, Compose secrets and Kubernetes Secrets may be encrypted with SOPS and
+age. Keys are read from SOPS_AGE_KEY, SOPS_AGE_KEY_FILE and sops/age/keys.txt.
+
+With --dry-run, the command checks every file, shows the plan, and ends with a
+checklist of what the jobs need and the cluster lacks: variables, volumes,
+datacenters, node attributes, node settings, entry points and middlewares.
+
+With --prune, jobs that have no file are stopped in the same step, after the
+command shows the full plan and prompts for confirmation. Pruning affects jobs
+that belong to no stack, in the namespaces of the files and in --namespace.
+
+With --stack, the jobs form a named set. --prune then stops only jobs of that
+stack, and "drover stack revert" reverts all its jobs together.
+
+Exit codes:
+  0  all jobs were registered, or with --dry-run, would be
+  1  an error occurred, or with --wait, an allocation failed to run
+  2  with --wait, an allocation cannot be placed`,
+		Example: `  drover apply -f jobs/
+  drover apply -f jobs/ --recursive --dry-run
+  drover apply -f jobs/ --prune
+  drover apply -f web.hcl -f db.hcl --wait
+  drover apply -f shop/ --stack shop --prune
+  drover apply -f compose.yml -f compose.prod.yml --profile mail
+  helm template shop ./chart | drover apply -f - --stack shop`,
+		Args: cli.RangeArgs(0, 100),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.paths = append(o.paths, args...)
+			if len(o.paths) == 0 {
+				return fmt.Errorf("missing -f <path>\n  See `%s --help`", cmd.CommandPath())
+			}
+			if o.pull && o.pin.Mode() == api.PinKeep {
+				return errors.New("--pull and --pin=keep contradict each other; omit one of them")
+			}
+			if o.git != nil {
+				return o.applyFromGit(cmd.Context(), a)
+			}
+			return o.apply(cmd.Context(), a)
+		},
+	}
+	o.file.AddFlags(cmd)
+	o.pin.AddFlags(cmd)
+	fs := cmd.Flags()
+	o.flags = fs
+	fs.StringArrayVarP(&o.paths, "filename", "f", nil,
+		"`file` or directory to apply, or - for standard input (repeatable)")
+	fs.BoolVarP(&o.recursive, "recursive", "R", false, "include subdirectories")
+	fs.BoolVar(&o.prune, "prune", false, "stop jobs that have no file, and removed Compose services")
+	fs.StringVar(&o.stack, "stack", "", "apply the jobs as this `stack`, a named set of jobs")
+	fs.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what the jobs need, without applying them")
+	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
+	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
+	fs.BoolVar(&o.mayMove, "allow-moves", false, "let Compose services leave their address and image volumes behind")
+	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
+	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored variables with the manifests' Secrets")
+	fs.BoolVar(&o.pull, "pull", false, "update Compose services to the current builds of their image tags")
+	o.build.addFlags(cmd)
+	addSkipFlag(cmd, &o.skip)
+	o.compose.addFlags(cmd)
+	return cmd
+}
+
+func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
+	files, err := o.loadFiles(ctx, a)
+	if err != nil {
+		return err
+	}
+	if len(files.valid)+len(files.invalid) == 0 {
+		return o.applyOnlySecrets(ctx, a)
+	}
+	if err := o.compareProject(ctx, a); err != nil {
+		return err
+	}
+	if err := files.err(); err != nil && !o.dryRun {
+		return err
+	}
+	if err := o.prepareProject(ctx, a, files); err != nil {
+		return err
+	}
+	if o.dryRun {
+		return o.check(ctx, a, files)
+	}
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+	s, err := o.buildSet(ctx, a, c, files.valid)
+	if err != nil {
+		return err
+	}
+	if err := o.checkGitRun(ctx, a, c, s); err != nil {
+		return err
+	}
+	if err := o.planConverted(ctx, c, s); err != nil {
+		return err
+	}
+	if err := o.checkFit(ctx, a, c, s); err != nil {
+		return err
+	}
+
+	if s.stopped() != "" && !o.yes {
+		s.secrets.print(a, true)
+		if _, err := s.printPlan(ctx, a, c, &o.file); err != nil {
+			return err
+		}
+		if err := a.Confirm("Stop " + s.stopped() + "?"); err != nil {
+			return fmt.Errorf("%w; nothing was applied", err)
+		}
+	}
+	if err := o.commit(ctx, a, c, s); err != nil {
+		o.explainFailedRelease(ctx, a, c)
+		return err
+	}
+	o.printSchedules(a.Out)
+	return errors.Join(o.checkPublished(ctx, c), o.checkKeptCopies())
+}

@@ -1,0 +1,320 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/jobspecs/origin"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status/verdict"
+)
+
+// jobSet is a set of jobs to apply together, with the modify indexes that they had when the set was built.
+type jobSet struct {
+	api.ApplyRequest
+	pins   [][]api.ImagePin // image pins of each job
+	prune  bool
+	listed []api.JobListItem // the stored jobs of the namespaces
+
+	// Only for manifests and Compose projects.
+	orphans   []string // Compose services to stop
+	images    []imageChange
+	secrets   secretChanges
+	checklist checklist
+}
+
+// buildSet is like readSet, but also plans the Secrets and pins the jobs' images.
+func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
+	s, err := o.readSet(ctx, a, c, files)
+	if err != nil {
+		return nil, err
+	}
+	s.Manifests = o.manifestsOf(s)
+
+	if s.secrets, err = o.planSecrets(ctx, c); err != nil {
+		return nil, err
+	}
+	s.attachSecrets()
+
+	req := &api.JobPinRequest{Variables: s.secrets.pullSecrets(), Logins: s.secrets.pendingLogins()}
+	for _, f := range files {
+		req.Jobs = append(req.Jobs, f.job)
+	}
+	switch s.Pin = o.pin.Mode(); s.Pin {
+	case api.PinOff:
+		o.keepImagesUnresolved()
+	case api.PinKeep:
+		req.Stack = o.stack
+	}
+	if s.pins, err = o.pin.Pin(ctx, a, c, req); err != nil {
+		return nil, err
+	}
+
+	for i, j := range req.Jobs {
+		unresolved := o.pin.Unresolved(j)
+		if j == o.projectJob {
+			s.pins[i] = o.keepImages(s, s.pins[i])
+			s.images = append(s.images, o.replacedImages()...)
+		}
+		s.pins[i] = append(s.pins[i], unresolved...)
+		if len(o.build.records) > 0 {
+			origin.WriteBuilds(files[i].submission, j, o.build.records)
+		}
+	}
+	return s, nil
+}
+
+// readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
+// which other jobs to stop.
+func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
+	s := &jobSet{prune: o.prune, orphans: o.orphans, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
+	namespaces := map[string]bool{}
+	var jobs []*state.Job
+	for _, f := range files {
+		jobs = append(jobs, f.job)
+		namespaces[f.job.Namespace] = true
+	}
+	if o.stack != "" {
+		if len(namespaces) > 1 {
+			return nil, fmt.Errorf("all jobs of a stack must be in one namespace, but the files use several: %s",
+				strings.Join(cli.SortedKeys(namespaces), ", "))
+		}
+		s.Namespace = jobs[0].Namespace
+		stack, _, err := c.Stack(ctx, o.stack, api.QueryOptions{Namespace: s.Namespace})
+		switch {
+		case err == nil:
+			s.StackModifyIndex = stack.ModifyIndex
+		case !cli.IsNotFound(err):
+			return nil, err
+		}
+	} else if ns := a.CurrentNamespace(); ns != "" && o.prune && o.converted == nil { // manifests may not use it
+		namespaces[ns] = true
+	}
+	stored := map[state.JobKey]api.JobListItem{}
+	for _, ns := range cli.SortedKeys(namespaces) {
+		list, _, err := api.All(ctx, c.Jobs, api.QueryOptions{Namespace: ns})
+		if err != nil {
+			return nil, err
+		}
+		s.listed = append(s.listed, list...)
+		for _, j := range list {
+			stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = j
+		}
+		if o.prune {
+			s.addPruned(list, jobs)
+		}
+	}
+	for i, j := range jobs {
+		modifyIndex := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
+		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: modifyIndex, Submission: files[i].submission})
+	}
+	return s, o.checkSkipped(ctx, c, s)
+}
+
+// addPruned adds the jobs in list that have no file to s.Stops. Child jobs are skipped because they belong to their
+// parent job.
+func (s *jobSet) addPruned(list []api.JobListItem, jobs []*state.Job) {
+	skip := map[state.JobKey]bool{}
+	for _, j := range jobs {
+		skip[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = true
+	}
+	for _, stop := range s.Stops { // already added by --namespace '*', which overlaps all other namespaces
+		skip[state.JobKey{Namespace: stop.Namespace, ID: stop.ID}] = true
+	}
+	for _, j := range list {
+		if !j.Stop && j.Stack == s.Stack && j.ParentID == "" && j.ScheduleOf == "" &&
+			!skip[state.JobKey{Namespace: j.Namespace, ID: j.ID}] {
+			s.Stops = append(s.Stops, state.JobAt{Namespace: j.Namespace, ID: j.ID, JobModifyIndex: j.JobModifyIndex})
+		}
+	}
+}
+
+// printPlan prints the changes that applying the set would make, and returns the plan.
+func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files *job.FileOptions) (
+	*api.ApplyPlanResponse, error,
+) {
+	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
+	if err != nil {
+		return nil, err
+	}
+	var added, changed, unchanged, unplaced, nowhere int
+	for i := range plan.Jobs {
+		view, id := &plan.Jobs[i], s.Jobs[i].Job.ID
+		switch {
+		case view.JobModifyIndex == 0:
+			added++
+			fmt.Fprintf(a.Out, "Job %q would be created.\n", id)
+		case len(view.Diff) == 0 && len(s.Variables) > 0 && replacesAny(view.Groups):
+			changed++
+			fmt.Fprintf(a.Out, "Job %q would get the changed Secrets.\n", id)
+		case len(view.Diff) == 0 && job.UncheckedImages(s.pins[i]) != "":
+			unchanged++
+			fmt.Fprintf(a.Out, "Job %q is unchanged, but %s.\n", id, job.UncheckedImages(s.pins[i]))
+		case len(view.Diff) == 0:
+			unchanged++
+			fmt.Fprintf(a.Out, "Job %q is unchanged.\n", id)
+		default:
+			changed++
+			fmt.Fprintf(a.Out, "Job %q would be updated.\n", id)
+			files.WritePlanned(a.Out, "  ", view)
+		}
+		for _, g := range view.Groups {
+			text := job.FormatGroupPlan(g)
+			if view.JobModifyIndex == 0 && runsNowhere(s.Jobs[i].Job, g) {
+				text = "no suitable node"
+				nowhere++
+			}
+			fmt.Fprintf(a.Out, "  group %q: %s\n", g.TaskGroup, text)
+			unplaced += g.Unplaced
+		}
+		nowhere += len(unplacedLater(s.Jobs[i].Job, &view.PlanView).Groups)
+		if e := view.Explanation; e != nil {
+			for _, g := range e.Groups {
+				alloc.WriteReasons(a.Out, g.Reasons)
+			}
+		}
+	}
+	s.printImages(a.Out)
+	s.printPruned(a.Out)
+	if s.stopped() != "" {
+		fmt.Fprintf(a.Out, "%s would be stopped.\n", s.stopped())
+	}
+	placement := "All allocations can be placed"
+	if unplaced > 0 {
+		placement = cli.Plural(unplaced, "allocation") + " cannot be placed now"
+	} else if nowhere > 0 {
+		placement = "No node is suitable for " + cli.Plural(nowhere, "group")
+	}
+	_, err = fmt.Fprintf(a.Out, "Plan: %d new, %d changed, %d unchanged, %d to stop. %s.\n", added, changed,
+		unchanged, len(s.Stops), placement)
+	return plan, err
+}
+
+// runsNowhere reports whether the plan of a new job has no node for a group that is meant to run on every node.
+func runsNowhere(j *state.Job, g state.GroupPlan) bool {
+	group := j.Group(g.TaskGroup)
+	return state.OnEveryNode(j.Type) && !j.Stop && group != nil && group.Count > 0 && g.Place+g.Held+g.Unplaced == 0
+}
+
+// stopped counts what the set prunes, as in "2 jobs". It returns "" for nothing.
+func (s *jobSet) stopped() string {
+	var parts []string
+	if len(s.Stops) > 0 {
+		parts = append(parts, cli.Plural(len(s.Stops), "job"))
+	}
+	if len(s.orphans) > 0 {
+		parts = append(parts, cli.Plural(len(s.orphans), "service"))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// printPruned lists the jobs and services that have no file.
+func (s *jobSet) printPruned(w io.Writer) {
+	for _, name := range s.orphans {
+		fmt.Fprintf(w, "Service %q is no longer in the project.\n", name)
+	}
+	if s.prune && len(s.Stops) == 0 {
+		fmt.Fprintln(w, "No jobs to prune.")
+	}
+	for _, j := range s.Stops {
+		fmt.Fprintf(w, "Job %q in namespace %q has no file.\n", j.ID, j.Namespace)
+	}
+}
+
+// commit applies the set and, with --wait, monitors its jobs.
+func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	if err := o.fillVolumes(ctx, a, c, s); err != nil {
+		return err
+	}
+	if err := o.storeVersioned(ctx, c, s); err != nil {
+		return err
+	}
+	if err := s.secrets.write(ctx, c); err != nil {
+		return err
+	}
+	s.secrets.logIn(ctx, a, c) // a node may pull as soon as the jobs are registered
+
+	started := time.Now()
+	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
+	if err != nil {
+		return s.abandon(ctx, c, err)
+	}
+
+	s.secrets.markAttached(resp.Index)
+	s.secrets.print(a, false)
+	o.printVersioned(a.Out, "was")
+	s.printImages(a.Out)
+	o.pruneCopies(ctx, a, c)
+	for i := range resp.Jobs {
+		j := &resp.Jobs[i]
+		j.Pins = append(s.pins[i], j.Pins...)
+		o.pruneBuilds(ctx, a, c, j)
+		for _, w := range o.file.UnreportedWarnings(j.Warnings) {
+			fmt.Fprintln(a.Err, "Warning:", w)
+		}
+	}
+	if o.wait {
+		s.checklist.write(a.Out) // before the wait, which it may explain
+		err = s.monitorHooksFirst(ctx, a, c, o.monitorOptions(resp.Stopped), resp.Jobs, started)
+	} else {
+		for i := range resp.Jobs {
+			job.WriteRegistration(a.Out, &resp.Jobs[i])
+		}
+	}
+	if o.yes || s.stopped() == "" { // otherwise the plan already listed them
+		s.printPruned(a.Out)
+	}
+	replaced := o.wait && err == nil
+	if replaced {
+		err = s.awaitSecrets(ctx, a, c, o.timeout)
+	}
+	if err != nil {
+		s.secrets.printRotated(a.Out)
+	}
+	err = errors.Join(printStopped(a.Out, resp.Stopped), err)
+	if !replaced {
+		printAwaitingReplacement(ctx, a.Out, c, resp.Stopped)
+	}
+
+	if o.converts() && !o.wait {
+		s.printOtherNamespaces(a)
+		s.checklist.write(a.Out)
+	}
+	return err
+}
+
+// monitorOptions returns the options of --wait. As with `deploy`, the default timeout does not cut a release off.
+func (o *applyOptions) monitorOptions(pruned []state.JobKey) *job.MonitorOptions {
+	options := &job.MonitorOptions{Timeout: o.timeout, Pruned: pruned}
+	if o.projectJob != nil && verdict.IsRelease(o.projectJob) {
+		options.Flags = o.flags
+	}
+	return options
+}
+
+func printStopped(w io.Writer, jobs []state.JobKey) (err error) {
+	for _, j := range jobs {
+		_, err = fmt.Fprintf(w, "Stopping job %q.\n", j.ID)
+	}
+	return err
+}
+
+// printAwaitingReplacement lists the pruned jobs that keep running. It omits those that it cannot read.
+func printAwaitingReplacement(ctx context.Context, w io.Writer, c *api.Client, pruned []state.JobKey) {
+	for _, k := range pruned {
+		j, _, err := c.Job(ctx, k.ID, api.QueryOptions{Namespace: k.Namespace})
+		if err == nil && j.PruneWaits() {
+			fmt.Fprintf(w, "Job %q keeps running until the hooks have completed.\n", k.ID)
+		} else if err == nil && len(j.ReplacedBy) > 0 {
+			fmt.Fprintf(w, "Job %q keeps running until %s can start.\n", k.ID, strings.Join(j.ReplacedBy, ", "))
+		}
+	}
+}

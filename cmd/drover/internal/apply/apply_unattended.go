@@ -1,0 +1,224 @@
+package apply
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/redact"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/jobspecs/sops"
+	"github.com/drover-io/drover/state"
+)
+
+// GitRun holds the input of an apply that the leader runs for a stack that follows a Git repository.
+type GitRun struct {
+	Env         map[string]string // the items of stacks/NAME/env, which replace the environment of the process
+	AgeIdentity string            // the only key for encrypted files; may be empty
+	Directory   string            // see gitapply.Request
+
+	Warnings []string // set by the command: the changes in the commit that do not take effect
+
+	secrets *redact.Set
+	cmd     *cobra.Command
+}
+
+// NewGitApplyCommand returns the `apply` command with the stricter rules for a run from Git.
+func NewGitApplyCommand(a *cli.App, run *GitRun) *cobra.Command {
+	cmd := newApplyCommand(a, run)
+	run.cmd = cmd
+	_ = cmd.Flags().Lookup("pin").Value.Set(api.PinKeep) // cannot fail for a string
+	return cmd
+}
+
+// applyFromGit is apply with the environment of o.git, whose values it hides like those of --var.
+func (o *applyOptions) applyFromGit(ctx context.Context, a *cli.App) error {
+	if o.stack == "" {
+		return errors.New("missing --stack, without which --prune would stop the jobs of no stack")
+	}
+
+	o.build.never = true
+	o.git.secrets, o.file.Environ = &redact.Set{}, []string{}
+	for name, value := range o.git.Env {
+		o.git.secrets.Add(value)
+		o.file.Environ = append(o.file.Environ, name+"="+value)
+	}
+	vars, _ := o.git.cmd.Flags().GetStringArray("var") // the flag exists
+	for _, assignment := range vars {
+		_, value, _ := strings.Cut(assignment, "=")
+		o.git.secrets.Add(value)
+	}
+
+	out, errOut := a.Out, a.Err
+	a.Out, a.Err = redactingWriter{out, o.git}, redactingWriter{errOut, o.git}
+	defer func() { a.Out, a.Err = out, errOut }()
+
+	err := o.apply(ctx, a)
+	if err == nil {
+		return nil
+	}
+	return redactedError{err, o.git.hide(err.Error())}
+}
+
+// hide replaces the values of the environment and of --var in a text.
+func (r *GitRun) hide(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) { // the set truncates a long text
+		out.WriteString(r.secrets.Hide(line))
+	}
+	return out.String()
+}
+
+type redactingWriter struct {
+	to  io.Writer
+	run *GitRun
+}
+
+func (w redactingWriter) Write(p []byte) (int, error) {
+	_, err := io.WriteString(w.to, w.run.hide(string(p)))
+	return len(p), err
+}
+
+// redactedError keeps the type of an error, which tells whether to retry.
+type redactedError struct {
+	cause error
+	text  string
+}
+
+func (e redactedError) Error() string { return e.text }
+func (e redactedError) Unwrap() error { return e.cause }
+
+// keys returns the keys for encrypted files.
+func (o *applyOptions) keys(a *cli.App) *sops.Keys {
+	if o.git != nil {
+		return sops.ClusterKey(o.git.AgeIdentity)
+	}
+	return sops.UserKeys(a.Getenv)
+}
+
+// completeFromGit adds to the input of a project what a shell would, and the way to set a variable.
+func (o *applyOptions) completeFromGit(a *cli.App, in *compose.Input) {
+	if o.git == nil {
+		return
+	}
+
+	dir, _ := filepath.Abs(in.Dir) // the conversion reports the error
+	in.Environ = append([]string{"PWD=" + dir}, in.Environ...)
+
+	command := "var put"
+	if len(o.git.Env) > 0 { // `var put` would remove them
+		command = "var set"
+	}
+	in.SetCommand = wording.Command(command, selectedNamespace(a), "stacks/"+o.stack+"/env")
+}
+
+// warn prints a warning that the status of a followed stack also shows.
+func (o *applyOptions) warn(a *cli.App, text string) {
+	fmt.Fprintf(a.Err, "Warning: %s.\n", text)
+	o.git.addWarning(text)
+}
+
+// addWarning does nothing if r is nil.
+func (r *GitRun) addWarning(text string) {
+	if r != nil {
+		r.Warnings = append(r.Warnings, r.hide(text))
+	}
+}
+
+// checkSecrets rejects a Secret whose values would not replace the stored ones. It does nothing if r is nil.
+func (r *GitRun) checkSecrets(secrets secretChanges) error {
+	if r == nil {
+		return nil
+	}
+
+	for _, s := range secrets {
+		switch {
+		case len(s.contested) > 0:
+			return fmt.Errorf("nothing was applied because %s differs from its Secret in %s\n  To replace the stored "+
+				"values, encrypt the Secret with SOPS, or follow with `-- --update-secrets`. To keep them, follow "+
+				"with `-- --skip Secret/%s`", s, strings.Join(s.contested, ", "), filepath.Base(s.path))
+		case len(s.kept) > 0: // a user may have added them
+			r.addWarning(fmt.Sprintf("%s keeps %s, which its Secret lacks; to remove such items, follow with "+
+				"`-- --update-secrets`", s, strings.Join(s.kept, ", ")))
+		case s.unreadable:
+			r.addWarning(fmt.Sprintf("%s is not updated, because the stack's policy may not read it", s))
+		}
+	}
+	return nil
+}
+
+// checkCiphertext reports a job file that has copied encrypted values into its job, as with file(). Outside Git that is
+// only a warning, because the task may decrypt them.
+func (o *applyOptions) checkCiphertext(a *cli.App, path string, j *state.Job) error {
+	if text, _ := json.Marshal(j); !sops.IsEncrypted(text) { // cannot fail for a job
+		return nil
+	}
+
+	problem := path + ": the job contains values that SOPS has encrypted, and job files do not decrypt them"
+	if o.git == nil {
+		o.warn(a, problem)
+		return nil
+	}
+	return errors.New(problem + "; store them with `drover var put`, or use filebase64 for a task that decrypts them")
+}
+
+// seedsComment starts the record of what the volumes of a project were filled from, as VOLUME=DIGEST.
+const seedsComment = "\n# Digests of the files that volumes were filled from:"
+
+// warnOfChangedSeeds names the paths that differ from what their volumes were filled from, and records the digests in
+// the job's source. A project that was last applied without Git has no record, so its files count as unchanged.
+func (o *applyOptions) warnOfChangedSeeds(ctx context.Context, a *cli.App, c *api.Client, source *state.Submission) {
+	if o.git == nil {
+		return
+	}
+
+	var words []string
+	var hasRecord bool
+	if o.storedProject != nil {
+		words, hasRecord = o.storedRecord(ctx, c, seedsComment)
+	}
+	seeds := map[string]string{}
+	for _, word := range words {
+		volume, digest, _ := strings.Cut(word, "=")
+		seeds[volume] = digest
+	}
+
+	for _, fill := range o.project.Fills {
+		if isCopy(fill.Volume) || seeds[fill.Volume] == fill.Digest {
+			continue
+		}
+
+		// If the volume cannot be read, filling it reports that.
+		v, _ := filler{c: c, job: o.projectJob}.volume(ctx, fill.Volume)
+		if !hasRecord || fill.InJob || v == nil || v.Unfilled {
+			seeds[fill.Volume] = fill.Digest
+			continue
+		}
+		o.warn(a, fmt.Sprintf("%s has changed, but volume %q was filled only once and keeps its files; if its "+
+			"services only read them, add :ro to the mounts", o.inProject(fill.Source), fill.Volume))
+	}
+
+	source.Source += seedsComment
+	for _, volume := range cli.SortedKeys(seeds) {
+		source.Source += " " + volume + "=" + seeds[volume]
+	}
+	source.Source += "\n"
+}
+
+// inProject returns an absolute path relative to the project, because the place of the checkout means nothing to users.
+func (o *applyOptions) inProject(path string) string {
+	dir, _ := filepath.Abs(o.projectInput.Dir) // the conversion has reported the error
+	if rel, err := filepath.Rel(dir, path); err == nil {
+		return rel
+	}
+	return path
+}

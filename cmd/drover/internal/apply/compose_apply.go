@@ -1,0 +1,236 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/jobspecs/origin"
+	"github.com/drover-io/drover/state"
+)
+
+// loadProject converts the Compose project of an apply, if it has one, and adds its job to files.
+func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, files *jobFiles) error {
+	paths, err := in.takeProject(o.recursive)
+	if err != nil {
+		return err
+	}
+	if len(paths) == 0 {
+		return o.compose.rejectFlags()
+	}
+	if err := o.checkProjectFlags(a, in); err != nil {
+		return err
+	}
+
+	project, err := o.compose.input(a, in, paths)
+	if err != nil {
+		return err
+	}
+	project.JobDir, project.Apply = project.Dir, true
+	o.completeFromGit(a, &project)
+	if all := composeFilesIn(project.Dir); len(paths) == 1 && len(all) > 1 && all[0] == filepath.Clean(paths[0]) {
+		fmt.Fprintf(a.Err, "Skipped %s, as `docker compose -f` does; to include it, name it or its directory "+
+			"with -f.\n", all[1])
+	}
+
+	o.project, err = compose.Convert(ctx, project)
+	if err == nil && slices.ContainsFunc(o.project.Mounts, func(m compose.Mount) bool { return m.Empty }) {
+		// The notes depend on whether such a path keeps a copy.
+		if project.Copies = storedCopies(ctx, a, o.project.Name); len(project.Copies) > 0 {
+			o.project, err = compose.Convert(ctx, project)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
+	}
+	o.explainProject(ctx, a)
+
+	f, err := parseProject(a, project, o.project)
+	if err != nil {
+		return err
+	}
+	o.projectJob, o.projectInput = f.job, project
+	files.add(f)
+	return nil
+}
+
+func (o *applyOptions) checkProjectFlags(a *cli.App, in *inputs) error {
+	switch {
+	case selectedNamespace(a) == api.AllNamespaces:
+		return errors.New("a job must be in a single namespace; '*' is only valid for listing")
+	case len(in.others)+len(in.manifests) > 0 && o.stack == "":
+		return fmt.Errorf("%s is not part of the Compose project\n  Apply it separately, or add --stack NAME to "+
+			"apply both as one stack", slices.Concat(in.others, in.manifests)[0])
+	case len(in.others) == 0 && o.file.HasVariables():
+		return errors.New("--var and --var-file apply only to job files\n  Set the variables of a Compose project in " +
+			"the environment, in .env or with --env-file")
+	}
+	return nil
+}
+
+// parseProject parses the job file of a project, which may read the project's files.
+func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, error) {
+	name := in.Files[0].Name
+	job, diags := jobspecs.Parse(jobspecs.Source{Data: r.Job}, jobspecs.Inputs{BaseDir: in.JobDir, Check: a.CheckJob})
+
+	var errs []error
+	for _, d := range diags {
+		if d.Severity == jobspecs.Error {
+			errs = append(errs, fmt.Errorf("%s: %s", name, d.Message))
+		}
+	}
+	if len(errs) > 0 {
+		return jobFile{}, fmt.Errorf("nothing was applied because the project's job is invalid:\n%w\n  To see the "+
+			"job and the position of each error, run `drover convert`", errors.Join(errs...))
+	}
+
+	job.Namespace = selectedNamespace(a)
+	records := origin.ProjectMarker + "\n" + recordOfOptional(r) + recordOfNotes(r)
+	source := &state.Submission{Source: string(r.Job) + records, Format: state.FormatHCL}
+	return jobFile{path: name, job: job, submission: source}, nil
+}
+
+// storedRecord returns the words that follow a comment in the stored job's source, if that can be read and has it.
+func (o *applyOptions) storedRecord(ctx context.Context, c *api.Client, comment string) (words []string, found bool) {
+	j := o.storedProject
+	text, _, err := c.JobSubmission(ctx, j.ID, j.Version, api.QueryOptions{Namespace: j.Namespace})
+	if err != nil {
+		return nil, false
+	}
+
+	_, record, found := strings.Cut(text.Source, comment)
+	line, _, _ := strings.Cut(record, "\n")
+	return strings.Fields(line), found
+}
+
+// compareProject compares the project with its stored job. It finds the services that would stop, and chooses the stack
+// unless the user has.
+func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
+	j := o.projectJob
+	if j == nil {
+		return nil
+	}
+
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+
+	stored, _, err := c.Job(ctx, j.ID, api.QueryOptions{Namespace: j.Namespace})
+	if err != nil && !cli.IsNotFound(err) {
+		return err
+	}
+
+	if err == nil {
+		o.storedProject = stored.Job
+		if err := o.project.CheckGuards(stored.Job, j); err != nil {
+			return fmt.Errorf("nothing was applied because %w", err)
+		}
+	}
+
+	stack := j.ID
+	if err == nil && !stored.Stop {
+		stack = cmp.Or(stored.Stack, stack)
+		kept := taskNames(j.TaskGroups)
+		o.orphans = slices.DeleteFunc(taskNames(stored.TaskGroups), func(name string) bool {
+			return slices.Contains(kept, name)
+		})
+	}
+	if len(o.orphans) > 0 && !o.prune {
+		return fmt.Errorf("nothing was applied because job %q has %s that the project lacks: %s\n"+
+			"  To stop removed or renamed services, add --prune. Their volumes are kept\n"+
+			"  To keep them, add the --profile or the -f that defines them\n"+
+			"  If the job is another application, choose a name with --project-name",
+			j.ID, cli.Plural(len(o.orphans), "service"), strings.Join(o.orphans, ", "))
+	}
+
+	// Other jobs are pruned only from a stack that the user has named.
+	if o.stack == "" {
+		o.stack, o.prune = stack, false
+	}
+	return nil
+}
+
+// prepareProject completes the job of the project, if there is one, from what the cluster has.
+func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jobFiles) error {
+	if o.project == nil {
+		return nil
+	}
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+
+	if err := o.adaptProject(ctx, a, c, files); err != nil {
+		return err
+	}
+	if err := o.checkMounts(ctx, c); err != nil {
+		return err
+	}
+	if err := o.buildProject(ctx, a); err != nil {
+		return err
+	}
+
+	o.warnOfMounts(a)
+	o.warnOfChangedSeeds(ctx, a, c, o.projectFile(files).submission)
+	return o.planVersioned(ctx, c, o.projectFile(files).submission)
+}
+
+// projectFile returns the entry of files that has the project's job. It is a spare one if the job was rejected.
+func (o *applyOptions) projectFile(files *jobFiles) *jobFile {
+	for i := range files.valid {
+		if files.valid[i].job == o.projectJob {
+			return &files.valid[i]
+		}
+	}
+	return &jobFile{submission: &state.Submission{}}
+}
+
+// adaptProject converts the project again if the cluster or the token rules out a part of the first result.
+func (o *applyOptions) adaptProject(ctx context.Context, a *cli.App, c *api.Client, files *jobFiles) error {
+	in := &o.projectInput
+	in.Copies = copiesOf(o.storedProject)
+	next := copiesOf(o.projectJob)
+
+	if slices.ContainsFunc(next, func(name string) bool { return !slices.Contains(in.Copies, name) }) {
+		in.KeepCopies = !mayFill(ctx, c, o.projectJob.Namespace)
+	}
+	isDropped := func(name string) bool {
+		return !slices.ContainsFunc(next, func(other string) bool { return succeeds(other, name) })
+	}
+	if !in.KeepCopies && !slices.ContainsFunc(in.Copies, isDropped) {
+		return nil
+	}
+
+	r, err := compose.Convert(ctx, *in)
+	if err != nil {
+		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
+	}
+	r.Notes = o.project.Notes // those that were printed
+
+	f, err := parseProject(a, *in, r)
+	if err != nil {
+		return err
+	}
+	o.project, *o.projectJob, o.projectFile(files).submission = r, *f.job, f.submission
+	return nil
+}
+
+// taskNames returns the sorted names of all tasks, which are those of the Compose services.
+func taskNames(groups []state.TaskGroup) []string {
+	names := map[string]bool{}
+	for _, g := range groups {
+		for _, t := range g.Tasks {
+			names[t.Name] = true
+		}
+	}
+	return cli.SortedKeys(names)
+}

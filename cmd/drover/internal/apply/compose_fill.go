@@ -1,0 +1,251 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/volumes/imagevolume"
+)
+
+// fillPoll is the time between two looks at a volume that its node or another apply is working on.
+const fillPoll = 250 * time.Millisecond
+
+// quietFillPolls is the number of looks after which the wait is explained.
+const quietFillPolls = 20
+
+var errVolumeNotReady = errors.New("it is not ready")
+
+// filler copies a project's files into its new volumes before its job is registered. The cluster keeps jobs off such a
+// volume until one import is complete, so any apply can continue where another one stopped.
+type filler struct {
+	a       *cli.App
+	c       *api.Client
+	set     *api.ApplyRequest
+	job     *state.Job
+	nodes   map[string]string // see planCopies
+	timeout time.Duration     // for the wait for a node or another apply
+	fromGit bool              // the files have no owners
+}
+
+// fills omits those that only add owners if these mean nothing to containers, as with Docker Desktop and Git.
+func (o *applyOptions) fills() []compose.Fill {
+	return slices.DeleteFunc(slices.Clone(o.project.Fills), func(f compose.Fill) bool {
+		return f.InJob && (runtime.GOOS != "linux" || o.git != nil)
+	})
+}
+
+// fillVolumes fills the new volumes of the Compose project, if the set has one.
+func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	if o.project == nil {
+		return nil
+	}
+
+	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, nodes: o.copyNodes, timeout: o.timeout,
+		fromGit: o.git != nil}
+	for _, fill := range o.fills() {
+		switch err := f.fill(ctx, fill); {
+		case fill.InJob && errors.Is(err, api.ErrForbidden):
+			fmt.Fprintf(a.Err, "Warning: %s will belong to the service's user, because copying its owner and mode "+
+				"requires the capabilities of `drover volume create` and `drover volume import`.\n", fill.Source)
+		case err != nil:
+			return fmt.Errorf("no job was changed because volume %q cannot be filled from %s: %w", fill.Volume,
+				fill.Source, err)
+		}
+	}
+	return nil
+}
+
+// printFills lists the volumes that fillVolumes would fill.
+func (o *applyOptions) printFills(ctx context.Context, a *cli.App, c *api.Client) error {
+	if o.project == nil {
+		return nil
+	}
+
+	for _, fill := range o.fills() {
+		v, err := filler{c: c, job: o.projectJob}.volume(ctx, fill.Volume)
+		switch {
+		case fill.InJob && errors.Is(err, api.ErrForbidden):
+		case err != nil:
+			return err
+		case v == nil || v.Unfilled:
+			fmt.Fprintf(a.Out, "Volume %q would be filled from %s.\n", fill.Volume, fill.Source)
+		}
+	}
+	return nil
+}
+
+// warnOfDroppedVolumes names the volumes whose data the next version of a project's job does not see.
+func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
+	dropped := map[string]bool{}
+	for _, use := range imagevolume.Without(stored).VolumeUses() { // the cluster warns of those
+		if !isOnlyRead(stored, use.Name) {
+			dropped[use.Name] = true
+		}
+	}
+	for _, use := range next.VolumeUses() {
+		maps.DeleteFunc(dropped, func(name string, _ bool) bool { return succeeds(use.Name, name) })
+	}
+
+	for _, name := range cli.SortedKeys(dropped) {
+		fmt.Fprintf(w, "Warning: the project no longer mounts volume %q. What its services wrote stays there; to "+
+			"get it, run `%s FILE`.\n", name, wording.Command("volume export", stored.Namespace, name))
+	}
+}
+
+// isOnlyRead reports whether a job mounts a volume, and only read-only.
+func isOnlyRead(j *state.Job, volume string) (mounted bool) {
+	for _, g := range j.TaskGroups {
+		for _, t := range g.Tasks {
+			for _, m := range t.VolumeMounts {
+				isVolume := g.Volumes[m.Volume].Source == volume
+				if isVolume && !m.ReadOnly {
+					return false
+				}
+				mounted = mounted || isVolume
+			}
+		}
+	}
+	return mounted
+}
+
+// volume returns nil if the volume does not exist.
+func (f filler) volume(ctx context.Context, name string) (*api.VolumeView, error) {
+	v, _, err := f.c.Volume(ctx, name, api.QueryOptions{Namespace: f.job.Namespace})
+	if cli.IsNotFound(err) {
+		return nil, nil
+	}
+	return v, err
+}
+
+func (f filler) fill(ctx context.Context, fill compose.Fill) error {
+	status := wording.InlineCommand("volume status", f.job.Namespace, fill.Volume)
+	deadline := time.Now().Add(f.timeout)
+	for polls := 0; ; polls++ {
+		done, err := f.step(ctx, fill)
+		if done || err != nil {
+			return err
+		}
+
+		if polls == quietFillPolls {
+			fmt.Fprintf(f.a.Err, "Waiting for the node of the new volume %q, or for another apply. If %s shows a "+
+				"node that is down, run %s to use another.\n", fill.Volume, status,
+				wording.InlineCommand("volume delete --force", f.job.Namespace, fill.Volume))
+		}
+		if f.timeout > 0 && time.Now().After(deadline) {
+			return fmt.Errorf("%w after %s; see %s, and apply again", errVolumeNotReady, f.timeout, status)
+		}
+		if err := pause.For(ctx, fillPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// step does what the state of a volume calls for, and reports whether nothing is left to do.
+func (f filler) step(ctx context.Context, fill compose.Fill) (done bool, err error) {
+	switch v, err := f.volume(ctx, fill.Volume); {
+	case err != nil:
+		return false, err
+	case v == nil:
+		return f.create(ctx, fill.Volume)
+	case v.Status == api.VolumeDeleting:
+		return false, nil
+	case !v.Unfilled:
+		return true, nil
+	case v.Status == api.VolumeFailed:
+		return false, fmt.Errorf("%s; fix that, run %s, and apply again", v.Problem,
+			wording.InlineCommand("volume delete", f.job.Namespace, fill.Volume))
+	case v.Status == api.VolumePending:
+		return false, nil
+	}
+	return f.upload(ctx, fill)
+}
+
+// create creates a volume on the node that the scheduler would choose for it.
+func (f filler) create(ctx context.Context, name string) (done bool, err error) {
+	plan, err := f.c.PlanApply(ctx, withScheduledRunning(*f.set))
+	if err != nil {
+		return false, err
+	}
+	view := plan.Jobs[slices.IndexFunc(f.set.Jobs, func(j api.ApplyJob) bool {
+		return j.Job.ID == f.job.ID && j.Job.Namespace == f.job.Namespace
+	})]
+
+	nodeID, isNew := view.NewVolumes[name]
+	nodeID = cmp.Or(f.nodes[name], nodeID)
+
+	switch {
+	case isNew && nodeID == "":
+		if e := view.Explanation; e != nil {
+			for _, g := range e.Groups {
+				alloc.WriteReasons(f.a.Err, g.Reasons)
+			}
+		}
+		return false, placementError{errors.New("no node can run all services that are connected to it by volumes; " +
+			"check their resources, ports and constraints")}
+	case isNew:
+		req := api.VolumeCreateRequest{Name: name, Namespace: f.job.Namespace, NodeID: nodeID, Unfilled: true}
+		if !f.job.StoresData(name) {
+			req.Type = api.VolumeTypeCreated
+		}
+		_, err = f.c.CreateVolume(ctx, req, api.WriteOptions{Namespace: f.job.Namespace})
+	}
+
+	// Another apply may have created it. If it neither exists nor is new, the job waits for its lost data.
+	v, readErr := f.volume(ctx, name)
+	if v != nil {
+		return false, nil
+	}
+	return !isNew, errs.First(err, readErr)
+}
+
+func (f filler) upload(ctx context.Context, fill compose.Fill) (done bool, err error) {
+	var owner *fileOwner
+	if f.fromGit {
+		owner = writerOf(f.job, fill.Volume)
+	}
+
+	r, w := io.Pipe()
+	packed := make(chan error, 1)
+	go func() { // ends when r is closed
+		err := pack(w, fill, owner)
+		w.CloseWithError(err)
+		packed <- err
+	}()
+
+	progress := f.a.NewProgressReader(r, 0)
+	res, err := f.c.ImportVolume(ctx, fill.Volume, progress, api.WriteOptions{Namespace: f.job.Namespace})
+	progress.Done()
+	r.Close()
+	if err := <-packed; err != nil && !errors.Is(err, io.ErrClosedPipe) {
+		return false, fmt.Errorf("%w\n  Stop the containers that use the files, and apply again as a user who can "+
+			"read them all", err)
+	}
+	if err == nil {
+		_, err = fmt.Fprintf(f.a.Out, "Filled volume %q with %s.\n", fill.Volume, cli.Bytes(res.Bytes))
+		return true, err
+	}
+
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Cause == cause.Importing {
+		return false, nil
+	}
+	if v, _ := f.volume(ctx, fill.Volume); v != nil && !v.Unfilled { // another import has finished
+		return true, nil
+	}
+	return false, err
+}

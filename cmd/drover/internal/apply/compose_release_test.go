@@ -1,0 +1,67 @@
+package apply
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+func TestRevertSkipsFailedReleases(t *testing.T) {
+	t.Parallel()
+	const good, failed, none = state.RolloutSuccessful, state.RolloutFailed, -1
+	for name, tc := range map[string]struct {
+		statuses  []string // newest first
+		isRelease bool
+		want      int
+	}{
+		"after a retry":    {[]string{good, failed, good}, true, 0},
+		"after a failure":  {[]string{failed, good, good}, true, 1},
+		"no earlier one":   {[]string{good, failed}, true, none},
+		"without x-drover": {[]string{good, failed, good}, false, 1},
+	} {
+		var history api.JobVersionsResponse
+		stack := &api.StackView{Jobs: []api.JobListItem{{ID: "shop", Type: state.JobTypeService}}}
+		for i, status := range tc.statuses {
+			n := uint64(len(tc.statuses) - 1 - i)
+			stack.Versions = append(stack.Versions, state.StackVersion{
+				Version: n, Jobs: []state.StackJob{{ID: "shop", Version: n}},
+			})
+			history.Versions = append(history.Versions, &state.Job{
+				ID: "shop", Type: state.JobTypeService, Version: n, Rollout: &state.Rollout{Status: status},
+				TaskGroups: []state.TaskGroup{{Update: state.UpdateStrategy{FallBackTogether: tc.isRelease}}},
+			})
+		}
+
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			if err := json.NewEncoder(w).Encode(history); err != nil {
+				t.Error(err)
+			}
+		}))
+		t.Cleanup(server.Close)
+		c, err := api.New(api.Config{Addr: server.URL})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		got := none
+		if version, err := previousVersion(t.Context(), c, stack); err == nil {
+			got = int(*version)
+		}
+		if got != tc.want {
+			t.Errorf("%s: got version %d, want %d", name, got, tc.want)
+		}
+	}
+}
+
+func TestScheduledJobIsNotPruned(t *testing.T) {
+	s := jobSet{ApplyRequest: api.ApplyRequest{Stack: "shop"}}
+	s.addPruned([]api.JobListItem{{ID: "shop-report", Stack: "shop", ScheduleOf: "shop"}}, nil)
+	if len(s.Stops) > 0 {
+		t.Errorf("the apply stops %v", s.Stops)
+	}
+}

@@ -1,0 +1,126 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+)
+
+// loadManifests converts the manifests of an apply, and adds their jobs to files.
+func (o *applyOptions) loadManifests(a *cli.App, in *inputs, files *jobFiles) error {
+	if len(in.manifests) == 0 {
+		noSecrets := o.updateSecrets && o.project == nil
+		if len(o.skip) > 0 || noSecrets {
+			return errors.New("--skip and --update-secrets apply only to Kubernetes manifests, and none were read")
+		}
+		return nil
+	}
+
+	sources, err := in.sources(a)
+	if err != nil {
+		return err
+	}
+	for _, s := range sources {
+		if o.prune && isBlank(s.Text) {
+			return fmt.Errorf("%s is empty, so --prune would stop any jobs that it had; nothing was applied\n  "+
+				"Restore or delete the file", s.Name)
+		}
+	}
+
+	o.converted, err = in.convertManifests(a, sources, o.skip)
+	if err != nil {
+		return fmt.Errorf("nothing was applied because the manifests cannot be converted:\n%w", err)
+	}
+	explainManifests(a, o.converted)
+	o.converted.Manifests.Prune = o.prune
+
+	for _, j := range o.converted.Jobs {
+		f, err := parseConverted(a, j)
+		if err != nil {
+			return fmt.Errorf("job %q: %w", j.Name, err)
+		}
+		files.add(f)
+	}
+	return nil
+}
+
+// applyOnlySecrets applies manifests that contain no workloads.
+func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
+	if o.prune {
+		return errors.New("the manifests contain no workloads, so --prune would stop every job; nothing was applied" +
+			"\n  Omit --prune, or stop jobs with `drover job stop`")
+	}
+	if len(o.converted.Variables) == 0 {
+		return errors.New("the manifests contain no workloads or Secrets; nothing was applied\n  Apply other objects " +
+			"together with the workloads that use them, or store ConfigMaps with `drover var import`")
+	}
+
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+	if err := o.checkWithoutWorkloads(ctx, c); err != nil {
+		return err
+	}
+	secrets, err := o.planSecrets(ctx, c)
+	if err != nil {
+		return err
+	}
+	if err := o.git.checkSecrets(secrets); err != nil {
+		return err
+	}
+
+	if !o.dryRun {
+		if err := secrets.write(ctx, c); err != nil {
+			return err
+		}
+		secrets.logIn(ctx, a, c)
+	}
+	secrets.print(a, o.dryRun)
+
+	if !o.wait {
+		return nil
+	}
+	return secrets.awaitPods(ctx, a, c, nil, o.timeout)
+}
+
+// planConverted adds the checklist to a set. It fails if the cluster would refuse the jobs for
+// which Secrets are written.
+func (o *applyOptions) planConverted(ctx context.Context, c *api.Client, s *jobSet) error {
+	if !o.converts() {
+		return nil
+	}
+
+	if s.secrets.hasWrites() {
+		plan, err := c.PlanApply(ctx, &s.ApplyRequest)
+		if err != nil {
+			return err
+		}
+		if err := s.checkRotation(plan); err != nil {
+			return err
+		}
+	}
+
+	resp, err := c.CheckApply(ctx, &s.ApplyRequest)
+	if err != nil {
+		return err
+	}
+	s.checklist.prerequisites = s.secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
+	return nil
+}
+
+// printOtherNamespaces tells where the jobs are that later commands will not show by default.
+func (s *jobSet) printOtherNamespaces(a *cli.App) {
+	others := map[string]bool{}
+	for _, j := range s.Jobs {
+		others[j.Job.Namespace] = true
+	}
+	delete(others, selectedNamespace(a))
+
+	for _, namespace := range cli.SortedKeys(others) {
+		fmt.Fprintf(a.Out, "List the jobs in namespace %[1]s with: drover job list --namespace %[1]s\n", namespace)
+	}
+}

@@ -1,0 +1,258 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apply/git/stacksource"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
+)
+
+// NewStackCommand returns the `stack` command.
+func NewStackCommand(a *cli.App) *cobra.Command {
+	return cli.SuggestFor(cli.NewGroupCommand("stack", "Manage stacks, which are named sets of jobs applied together",
+		"  drover apply -f shop/ --stack shop\n  drover stack status shop",
+		newStackList(a),
+		newStackStatus(a),
+		newStackRevert(a),
+		newStackDelete(a),
+		newStackFollow(a),
+		newStackSync(a),
+		newStackPause(a),
+		newStackResume(a),
+		newStackWebhook(a),
+		newStackUnfollow(a),
+	), "stacks", "release", "app")
+}
+
+func newStackList(a *cli.App) *cobra.Command {
+	return cli.NewListCommand(a, cli.ListCommand[api.StackListItem]{
+		Short:        "List stacks",
+		Example:      "  drover stack list\n  drover stack list -o name",
+		SuggestFor:   []string{"ls", "get"},
+		ExampleField: "Name",
+		Queryable:    true,
+		Fetch:        (*api.Client).Stacks,
+		Empty:        "No stacks found. Create one with: drover apply -f <directory> --stack <name>",
+		Name:         func(stack api.StackListItem) string { return stack.Name },
+		Columns: []cli.Column[api.StackListItem]{
+			{Header: "Name", Cell: func(stack api.StackListItem) string { return stack.Name }},
+			{Header: "Namespace", Cell: func(stack api.StackListItem) string { return stack.Namespace }},
+			{Header: "Version", Cell: func(stack api.StackListItem) string { return fmt.Sprint(stack.Version) }},
+			{Header: "Jobs", Cell: func(stack api.StackListItem) string { return strconv.Itoa(stack.Jobs) }},
+			{Header: "Running", Cell: func(stack api.StackListItem) string { return strconv.Itoa(stack.Running) }},
+			{Header: "Applied", Cell: func(stack api.StackListItem) string { return cli.Time(stack.SubmitTime) }},
+			{Header: "Git", Optional: true, Cell: func(stack api.StackListItem) string {
+				return cli.OrDash(strings.TrimSpace(stack.SourceStatus + " " + stacksource.Short(stack.Commit)))
+			}},
+		},
+	})
+}
+
+func newStackStatus(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	r := &cli.Query{App: a}
+	var diff bool
+	cmd := &cobra.Command{
+		Use:        "status <stack>",
+		Short:      "Show the jobs, versions and Git source of a stack",
+		Example:    "  drover stack status shop\n  drover stack status -p shop   # include the changes in each version",
+		SuggestFor: []string{"info", "describe", "inspect", "show", "history"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: withStack(a, false, func(ctx context.Context, c *api.Client, name string) error {
+			stack, err := fetchStack(ctx, r, c, name)
+			if err != nil {
+				return err
+			}
+			return s.PrintNamed(a.Out, stack, stack.Name, func(w io.Writer) error {
+				if len(stack.Versions) == 0 {
+					return writeSourceOnly(w, stack.Source)
+				}
+				if err := writeStack(w, stack, renewedJobs(ctx, c, stack)); err != nil || !diff {
+					return err
+				}
+				return writeStackChanges(ctx, w, c, stack)
+			})
+		}),
+		ValidArgsFunction: completeStacks(a),
+	}
+	s.AddFlags(cmd)
+	r.AddFlags(cmd)
+	cmd.Flags().BoolVarP(&diff, "diff", "p", false, "show the changes in each version")
+	return cmd
+}
+
+func writeStack(w io.Writer, stack *api.StackView, renewed []string) error {
+	latest := stack.Versions[0]
+	if err := cli.WriteKeyValues(w, "Name", stack.Name, "Namespace", stack.Namespace, "Version",
+		strconv.FormatUint(latest.Version,
+			10),
+		"Applied", cli.Time(latest.Time)); err != nil {
+		return err
+	}
+	if stack.Source != nil {
+		if err := writeSource(w, stack.Source); err != nil {
+			return err
+		}
+	}
+
+	applied := map[string]uint64{}
+	for _, j := range latest.Jobs {
+		applied[j.ID] = j.Version
+	}
+	fmt.Fprintln(w, "\nJobs")
+	var rows [][]string
+	for _, j := range stack.Jobs {
+		version, inStack := applied[j.ID]
+		rows = append(rows, []string{j.ID, j.Type, j.Status, strconv.FormatUint(j.Version, 10),
+			describeDrift(&j, version, inStack, slices.Contains(renewed, j.ID))})
+	}
+	if err := cli.WriteTable(w, "ID|Type|Status|Version|Since Applied", rows); err != nil {
+		return err
+	}
+	fmt.Fprintln(w, "\nVersions")
+	rows = nil
+	for _, v := range stack.Versions {
+		reason := v.Reason
+		if v.Commit != "" {
+			reason = "commit " + stacksource.Short(v.Commit)
+		}
+		rows = append(rows, []string{strconv.FormatUint(v.Version, 10), cli.Time(v.Time),
+			strconv.Itoa(len(v.Jobs)), cli.OrDash(reason)})
+	}
+	return cli.WriteTable(w, "Version|Applied|Jobs|Reason", rows)
+}
+
+// describeDrift returns how a job has changed since its stack was last applied. inStack reports whether that apply
+// included the job, and appliedVersion is the job version that it registered.
+func describeDrift(j *api.JobListItem, appliedVersion uint64, inStack, renewed bool) string {
+	switch {
+	case j.ScheduleOf != "" && !j.Stop:
+		return "follows " + j.ScheduleOf
+	case j.Stop && !inStack:
+		return "not in the stack"
+	case j.Stop:
+		return "stopped"
+	case !inStack:
+		return "started"
+	case renewed:
+		return "unchanged, with new values of variables"
+	case appliedVersion != j.Version:
+		return fmt.Sprintf("changed, was version %d", appliedVersion)
+	}
+	return "unchanged"
+}
+
+func newStackRevert(a *cli.App) *cobra.Command {
+	var f job.MonitorOptions
+	var to cli.OptionalUint
+	var yes, data bool
+	cmd := &cobra.Command{
+		Use:   "revert <stack>",
+		Short: "Revert all jobs of a stack to an earlier version",
+		Long: `Revert every job of a stack to its state after an earlier apply, by default the
+previous one, and stop the jobs that were not part of the stack at that time. The
+change is atomic. Use "drover stack status" to list the versions.
+
+The command first lists what changes besides the images, such as volumes, host names
+and secrets. If it lists anything on a terminal, it then prompts.
+
+With --data, the stack's pool volumes are restored too, as described for
+"drover job revert".
+
+The command monitors the jobs until they are running. Interrupting it does not
+stop the jobs.
+
+Exit codes are the same as for "drover job run".`,
+		Example:    "  drover stack revert shop\n  drover stack revert shop --to 3\n  drover stack revert shop --data",
+		SuggestFor: []string{"rollback", "undo"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: withStack(a, false, func(ctx context.Context, c *api.Client, name string) error {
+			stack, _, err := c.Stack(ctx, name, api.QueryOptions{})
+			if err != nil {
+				return err
+			}
+			if to.Value == nil {
+				if err := checkDefaultRevert(ctx, c, stack, data); err != nil {
+					return err
+				}
+			}
+			if data {
+				return revertStackData(ctx, a, c, &f, stack, to.Value, yes)
+			}
+			if to.Value == nil && len(stack.Versions) < 2 {
+				return fmt.Errorf("cannot revert stack %q: version %d is its only version", stack.Name,
+					stack.Versions[0].Version)
+			}
+			if to.Value == nil {
+				if to.Value, err = previousVersion(ctx, c, stack); err != nil {
+					return err
+				}
+			}
+			if err := confirmRevert(ctx, a, c, stack, *to.Value, yes, false); err != nil {
+				return err
+			}
+
+			started := time.Now()
+			resp, err := c.RevertStack(ctx, stack.Name, *to.Value, api.WriteOptions{Namespace: stack.Namespace})
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(a.Out, "Reverted stack %q to version %d.\n", stack.Name, *to.Value)
+			for _, w := range resp.Warnings {
+				fmt.Fprintln(a.Err, "Warning:", w)
+			}
+			return monitorRevert(ctx, a, c, &f, stack, *to.Value, resp, started)
+		}),
+		ValidArgsFunction: completeStacks(a),
+	}
+	f.AddFlags(cmd)
+	cmd.Flags().Var(&to, "to", "`version` of the stack to revert to")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not prompt")
+	cmd.Flags().BoolVar(&data, "data", false, "also restore the pool volumes to their contents from before the update")
+	return cmd
+}
+
+func revertStackData(ctx context.Context, a *cli.App, c *api.Client, f *job.MonitorOptions, stack *api.StackView,
+	to *uint64, yes bool) error {
+	revert := job.DataRevert{
+		Kind: "stack", Namespace: stack.Namespace, Name: stack.Name, Version: to, Yes: yes, Send: c.RevertStackData,
+		Describe: func(version uint64) error {
+			to = &version
+			return confirmRevert(ctx, a, c, stack, version, true, true)
+		},
+	}
+	applied, err := revert.Run(ctx, a, c, f)
+	if err != nil {
+		return err
+	}
+	return monitorRevert(ctx, a, c, f, stack, *to, applied, time.Now())
+}
+
+// monitorRevert prints what the revert of a stack has left out or stopped, and monitors its jobs.
+func monitorRevert(ctx context.Context, a *cli.App, c *api.Client, f *job.MonitorOptions, stack *api.StackView,
+	to uint64, resp *api.ApplyResponse, started time.Time) error {
+	if err := printStopped(a.Out, resp.Stopped); err != nil {
+		return err
+	}
+	if err := printUnreverted(ctx, a.Out, c, stack, to); err != nil {
+		fmt.Fprintln(a.Err, "Warning: cannot tell whether the stack's variables have changed:", err)
+	}
+	f.Pruned = resp.Stopped
+	return monitorAll(ctx, a, c, f, resp.Jobs, started)
+}
+
+func completeStacks(a *cli.App) cobra.CompletionFunc {
+	return cli.CompleteList(a, (*api.Client).Stacks, func(stack api.StackListItem) string {
+		return fmt.Sprintf("%s\t%s", stack.Name, cli.Plural(stack.Jobs, "job"))
+	})
+}

@@ -1,2 +1,0 @@
-// Package host installs the Drover service on a machine and locates its files.
-package host

@@ -1,3 +1,0 @@
-// Package manifest implements the commands that work on job files and sets of them: apply, convert, explain, fmt and
-// stack.
-package manifest

@@ -1,0 +1,131 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/drover-io/drover/apply/git/stacksource"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// maxSourceWarnings limits the warnings about sources.
+	maxSourceWarnings = 20
+	// maxSourceError limits an error in a problem, in characters. `drover stack status` shows all of it.
+	maxSourceError = 600
+)
+
+// checkSources reports the stacks that follow Git and do not run its newest commit.
+func (o *overview) checkSources() {
+	var warnings []state.Problem
+	for src := range o.snap.StackSources("*") {
+		if o.visible(src.Namespace) {
+			o.checkSource(src)
+			warnings = append(warnings, o.sourceWarnings(src)...)
+		}
+	}
+
+	for _, p := range warnings[:min(len(warnings), maxSourceWarnings)] {
+		o.warn(p)
+	}
+}
+
+func sourceProblem(src *state.StackSource, what, why, advice, verb string) state.Problem {
+	return state.Problem{
+		Kind:    state.ProblemSource,
+		Subject: state.Subject{Type: "stack", ID: src.Name, Name: src.Name, Namespace: src.Namespace},
+		What:    what, Why: why,
+		Suggestions: []state.Suggested{
+			{Text: advice, Command: wording.Command("stack "+verb, src.Namespace, src.Name)},
+		},
+	}
+}
+
+// oneSentence puts the start of an error on one line.
+func oneSentence(text string) string {
+	text = strings.NewReplacer(":\n", ": ", ".\n", ". ", "\n", "; ").Replace(strings.TrimSpace(text))
+	return wording.Sentence(fmt.Sprintf("%.*s", maxSourceError, strings.Join(strings.Fields(text), " ")))
+}
+
+func (o *overview) checkSource(src *state.StackSource) {
+	if stacksource.RunFailed(src) {
+		run := src.LastRun
+		what := "commit " + stacksource.Short(run.Commit) + " was not applied"
+		if run.Applied {
+			what = "commit " + stacksource.Short(run.Commit) + " was applied with an error"
+		}
+		p := sourceProblem(src, what, oneSentence(run.Error), "See the output of apply", "status")
+		p.Since = run.Time
+		p.Suggestions = append(p.Suggestions, state.Suggested{
+			Text:    "If the cause was outside the repository and is fixed, try again",
+			Command: wording.Command("stack sync", src.Namespace, src.Name),
+		})
+		o.add(p)
+	}
+
+	if stacksource.KeepsFailing(src, o.now) {
+		f := src.Failure
+		what := "cannot sync with its Git repository"
+		if f.Commit != "" {
+			what = "commit " + stacksource.Short(f.Commit) + " cannot be applied yet"
+		}
+		p := sourceProblem(src, what, oneSentence(f.Error), "Once the cause is fixed, apply the newest commit", "sync")
+		p.Since = f.Since
+		o.add(p)
+	}
+}
+
+func (o *overview) sourceWarnings(src *state.StackSource) (out []state.Problem) {
+	if src.Paused != "" {
+		why := "New commits are not applied."
+		if src.Paused == state.SourcePausedByRestore {
+			why = "The cluster was restored, so new commits are not applied."
+		}
+		out = append(out, sourceProblem(src, "is paused", why, "Follow the repository again", "resume"))
+	}
+
+	if drift := stacksource.Drift(o.snap, src); len(drift) > 0 {
+		out = append(out, o.driftWarning(src, drift))
+	}
+
+	if run := src.LastRun; run != nil && run.Applied && len(run.Warnings) > 0 {
+		out = append(out, sourceProblem(src, "commit "+stacksource.Short(run.Commit)+" was applied with warnings",
+			oneSentence(strings.Join(run.Warnings, "; ")), "See all warnings", "status"))
+	}
+
+	if r := src.Report; r != nil && r.Error != "" && src.Settings.CommitStatus {
+		out = append(out, sourceProblem(src, "the status of commit "+stacksource.Short(r.Commit)+" was not posted",
+			oneSentence(r.Error), "See the settings", "status"))
+	}
+	return out
+}
+
+// driftWarning reports how a stack differs from its commit. After a rollback, it does not recommend applying that
+// commit, which would repeat the failure or the migration.
+func (o *overview) driftWarning(src *state.StackSource, drift []string) state.Problem {
+	if more := len(drift) - maxNamed; more > 0 {
+		drift = append(drift[:maxNamed], fmt.Sprintf("and %d more", more))
+	}
+	what := "differs from commit " + stacksource.Short(src.Applied.Commit)
+	why := wording.Sentence(strings.Join(drift, ", ")) + " The next change of the directory applies its files again."
+
+	running := stacksource.SubmittedCommit(o.snap, src)
+	if running == "" || running == src.Applied.Commit {
+		return sourceProblem(src, what, why, "Apply the newest commit now", "sync")
+	}
+
+	why += " The stack has returned to commit " + stacksource.Short(running) + ", so fix the repository first."
+	if src.Paused != "" {
+		return sourceProblem(src, what, why, "See the versions", "status")
+	}
+	return sourceProblem(src, what, why, "Until then, keep commits from being applied", "pause")
+}
+
+// ofCommit returns what follows the number of a job's version in a problem: the commit that created it, if any.
+func (o *overview) ofCommit(j *state.Job, version uint64) string {
+	if commit := stacksource.CommitOf(o.snap, j, version); commit != "" {
+		return " (commit " + stacksource.Short(commit) + ")"
+	}
+	return ""
+}

@@ -1,0 +1,3 @@
+// Package imagenode manages a node's share of the cluster's images. It keeps the imported ones in sync with the cluster's
+// state, reports the pulled ones to the leader (see api/imageshare), and transfers both between nodes.
+package imagenode

@@ -1,4 +1,0 @@
-// Package proctree finds and kills processes through /proc.
-//
-// The init process of exec tasks uses it, so the limits on imports in package execinit apply here too.
-package proctree

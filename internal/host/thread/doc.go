@@ -1,2 +1,0 @@
-// Package thread runs functions on dedicated OS threads, for changing per-thread kernel state such as namespaces.
-package thread

@@ -1,2 +1,0 @@
-// Package memsize estimates the memory that a decoded value takes.
-package memsize

@@ -1,3 +1,0 @@
-// Package netdiff compares two versions of a state.NetTable. Consecutive versions share the slices of their unchanged
-// services, so the comparison does not look at routes or endpoints.
-package netdiff

@@ -1,2 +1,0 @@
-// Package cpulist parses and formats sets of CPU cores in the Linux kernel's list format.
-package cpulist

@@ -1,2 +1,0 @@
-// Package execconfig decodes and validates the config block of a task of the exec driver.
-package execconfig

@@ -1,2 +1,0 @@
-// Package timeskip lets a simulation advance cluster time, without an exported name in the agent's packages.
-package timeskip

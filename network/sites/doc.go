@@ -1,0 +1,3 @@
+// Package sites derives the status of sites and of the paths between them, for `site list`, `health` and the UI
+// alike. It reads a snapshot and one server's view of the others, and uses neither a clock nor the network.
+package sites

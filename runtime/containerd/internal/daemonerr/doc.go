@@ -1,2 +1,0 @@
-// Package daemonerr classifies the errors of requests to containerd.
-package daemonerr

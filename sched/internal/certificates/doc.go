@@ -1,2 +1,0 @@
-// Package certificates decides which names need an ACME certificate, and which certificates to order now.
-package certificates

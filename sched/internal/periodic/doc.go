@@ -1,2 +1,0 @@
-// Package periodic starts the runs of periodic jobs that are due.
-package periodic
