@@ -54,7 +54,7 @@
 //  6. Decide what deletes the rows, and what happens to them when their namespace, job or node is deleted.
 //  7. Test the commands as in node_pool_test.go.
 //  8. Add the routes (apiserver/doc.go) and the CLI commands (cmd/drover/doc.go). Add the feature to the manual, to
-//     the table in ARCHITECTURE.md and to the soak test's model in e2e/model/soak.
+//     its subject's doc.go and to the soak test's model in e2e/model/soak.
 //
 // Snapshots, backups, hashes and watches iterate over the list of tables and need no changes.
 package state

@@ -10,8 +10,17 @@ import (
 	"testing"
 )
 
-// featureTable matches the table of features in ARCHITECTURE.md, and captures its rows.
-var featureTable = regexp.MustCompile(`\| Feature \| Stored \| Leader \| Node \| API \| CLI \|\n.*\n((?:\|.*\n)+)`)
+// listedFolders returns the top-level folders in the order of the table in ARCHITECTURE.md.
+func listedFolders(t *testing.T) (folders []string) {
+	t.Helper()
+	row := regexp.MustCompile("(?m)^\\|[\\w ]+\\| `(\\w+)` \\|[^|]+\\|$")
+	for _, match := range row.FindAllStringSubmatch(markdown(t)["ARCHITECTURE.md"], -1) {
+		if !slices.Contains(folders, match[1]) {
+			folders = append(folders, match[1])
+		}
+	}
+	return folders
+}
 
 // matchPaths returns the files and folders of the repository that match a pattern.
 func matchPaths(t *testing.T, pattern string) []string {
@@ -31,25 +40,14 @@ func codeSpans(text string) (spans []string) {
 	return spans
 }
 
+// TestFeaturePathsExist checks the rows, handlers and commands that the doc.go of each folder names.
 func TestFeaturePathsExist(t *testing.T) {
-	table := featureTable.FindStringSubmatch(markdown(t)["ARCHITECTURE.md"])
-	if table == nil {
-		t.Fatal("ARCHITECTURE.md has no table of features")
-	}
-
-	folders := []string{"", "state", "", "", "api/server", "cmd/drover/internal"} // by column
-	isProduct := func(name string) bool { return !strings.HasSuffix(name, "_test.go") }
-	for row := range strings.Lines(table[1]) {
-		cells := strings.Split(strings.Trim(row, "|\n"), "|")
-		if len(cells) != len(folders) {
-			t.Fatalf("row %q has %d cells, want %d", row, len(cells), len(folders))
-		}
-
-		for i, cell := range cells {
-			for _, name := range codeSpans(cell) {
-				if pattern := path.Join(folders[i], name); !slices.ContainsFunc(matchPaths(t, pattern), isProduct) {
-					t.Errorf("feature %q: nothing matches %s", strings.TrimSpace(cells[0]), pattern)
-				}
+	place, docs := regexp.MustCompile(`(?:^|[\s(])((?:state|api|apiserver|cmd)/[\w/*]+(?:\.go)?)`), readFiles(t, "doc.go")
+	for _, folder := range listedFolders(t) {
+		doc := path.Join(folder, "doc.go")
+		for _, match := range place.FindAllStringSubmatch(docs[doc], -1) {
+			if len(matchPaths(t, match[1])) == 0 {
+				t.Errorf("%s names %s, which does not exist", doc, match[1])
 			}
 		}
 	}
@@ -66,7 +64,7 @@ func TestNamedFilesExist(t *testing.T) {
 			t.Errorf("%s does not exist", page)
 		}
 
-		for _, name := range codeSpans(featureTable.ReplaceAllString(texts[page], "")) {
+		for _, name := range codeSpans(texts[page]) {
 			if codePath.MatchString(name) && len(matchPaths(t, name)) == 0 {
 				t.Errorf("%s names %s, which does not exist", page, name)
 			}
@@ -75,10 +73,10 @@ func TestNamedFilesExist(t *testing.T) {
 }
 
 func TestSubjectFoldersAreListed(t *testing.T) {
-	text := markdown(t)["ARCHITECTURE.md"]
-	for _, folder := range matchPaths(t, "internal/*") {
-		hasPackages := len(matchPaths(t, folder+"/*/doc.go")) > 0
-		if hasPackages && !strings.Contains(text, "\n| `"+folder+"` |") {
+	listed := listedFolders(t)
+	for _, folder := range matchPaths(t, "*") {
+		hasCode := len(matchPaths(t, folder+"/*.go"))+len(matchPaths(t, folder+"/*/*.go")) > 0
+		if hasCode && !slices.Contains(listed, folder) {
 			t.Errorf("ARCHITECTURE.md has no row for %s", folder)
 		}
 	}
