@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/multiplex"
-	"github.com/drover-io/drover/network/sites/callback"
+	"github.com/drover-io/drover/network/sites/sitelink"
 	"github.com/drover-io/drover/state"
 )
 
@@ -189,9 +189,9 @@ func (p *peerListener) dispatch(ctx context.Context, raw net.Conn) {
 	}
 
 	switch first {
-	case callback.Byte:
+	case sitelink.CallbackByte:
 		err = p.acceptCallback(raw, c)
-	case callback.SpliceByte:
+	case sitelink.SpliceByte:
 		err = p.acceptSplice(ctx, raw, c)
 	case raftByte:
 		if _, err = c.Read(make([]byte, 1)); err == nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/server"
 	"github.com/drover-io/drover/auth/trust"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/nodes/machineid"
 	"github.com/drover-io/drover/state"
 )
@@ -109,7 +109,7 @@ func (m *Membership) savedState(own *trust.Member) (*state.Snapshot, error) {
 
 // withLocation returns the state of a backup with the location, credentials and code that have just worked. Those in
 // the state may have changed since.
-func withLocation(f *backupmanifest.Fetched) (*state.Snapshot, error) {
+func withLocation(f *backup.Fetched) (*state.Snapshot, error) {
 	key := f.State.NewestDataKey()
 	if key == nil {
 		return nil, errors.New("the backup has no data key")

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/auth/trust"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
@@ -35,15 +35,15 @@ func backUpOpenCluster(t *testing.T, to store.Store, code string) {
 	}
 
 	snap := cluster.Snapshot()
-	m := backupmanifest.Manifest{ClusterID: "c", Backup: state.Backup{ID: "newest"}, RecoveryCode: snap.RecoveryCode()}
-	cfg := rest.Config{Store: to, Repository: backupmanifest.Repository, Mode: rest.Full}
+	m := backup.Manifest{ClusterID: "c", Backup: state.Backup{ID: "newest"}, RecoveryCode: snap.RecoveryCode()}
+	cfg := rest.Config{Store: to, Repository: backup.ClusterRepository, Mode: rest.Full}
 	err := rest.Serve(t.Context(), cfg, func(ctx context.Context, url string) error {
 		r := &restic.Repository{URL: url, Password: code}
 		marker := store.Marker{ClusterID: "c", Writer: "w"}
 		if err := errors.Join(store.WriteMarker(ctx, to, marker), r.Init(ctx)); err != nil {
 			return err
 		}
-		_, err := backupmanifest.Write(ctx, r, m, snap.Backup)
+		_, err := backup.WriteManifest(ctx, r, m, snap.Backup)
 		return err
 	})
 	if err != nil {
@@ -56,8 +56,8 @@ func TestRestoredClusterKeepsWhatOpenedTheLocation(t *testing.T) {
 	need.Program(t, "restic")
 	const code = "dr1-aaaaaaaa-bbbbbbbb-cccccccc-dddddddd"
 	bucket := s3test.Start(t)
-	fetch := func(code string) (*backupmanifest.Fetched, error) {
-		return backupmanifest.Fetch(t.Context(), bucket.Config, code, time.Time{})
+	fetch := func(code string) (*backup.Fetched, error) {
+		return backup.Fetch(t.Context(), bucket.Config, code, time.Time{})
 	}
 	if _, err := fetch(code); !errors.Is(err, store.ErrLocation) {
 		t.Errorf("an unused location: %v", err)
@@ -65,7 +65,7 @@ func TestRestoredClusterKeepsWhatOpenedTheLocation(t *testing.T) {
 
 	backUpOpenCluster(t, bucket.Store(t), code)
 	bucket.Fail(s3test.ReadOnly)
-	if _, err := fetch(strings.Replace(code, "a", "e", 1)); !errors.Is(err, backupmanifest.ErrRecoveryCode) {
+	if _, err := fetch(strings.Replace(code, "a", "e", 1)); !errors.Is(err, backup.ErrRecoveryCode) {
 		t.Errorf("a wrong code: %v", err)
 	}
 	fetched, err := fetch(strings.ToUpper(code) + "\n")

@@ -24,8 +24,7 @@ import (
 	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/network/sites/callback"
-	"github.com/drover-io/drover/network/sites/sitemembers"
+	"github.com/drover-io/drover/network/sites/sitelink"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
 )
@@ -52,11 +51,11 @@ type savedSite struct {
 type sites struct {
 	known   atomic.Pointer[savedSite] // nil unless the cluster uses sites
 	written savedSite                 // owned by the caller of saveSite
-	poller  sitemembers.Poller
+	poller  sitelink.Poller
 
 	// The remaining fields are used by servers.
-	hub      callback.Hub
-	registry sitemembers.Registry
+	hub      sitelink.Hub
+	registry sitelink.Registry
 
 	mu        sync.Mutex
 	directory directory

@@ -8,8 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/network/sites/callback"
-	"github.com/drover-io/drover/network/sites/sitemembers"
+	"github.com/drover-io/drover/network/sites/sitelink"
 )
 
 const (
@@ -37,7 +36,7 @@ func (a *Agent) callsRequest() *api.CallsRequest {
 	}
 
 	for _, m := range a.members.siteView().failed {
-		if time.Since(m.Since) < failureReportTime && len(req.Failed) < sitemembers.MaxFailed {
+		if time.Since(m.Since) < failureReportTime && len(req.Failed) < sitelink.MaxFailed {
 			req.Failed = append(req.Failed, m.ID)
 		}
 	}
@@ -46,12 +45,12 @@ func (a *Agent) callsRequest() *api.CallsRequest {
 
 // callBack connects to a server, and serves the connection as if the server had opened it.
 func (a *Agent) callBack(ctx context.Context, server, nonce string) {
-	dialing, cancel := context.WithTimeout(ctx, callback.Timeout)
+	dialing, cancel := context.WithTimeout(ctx, sitelink.Timeout)
 	defer cancel()
 
 	c, err := a.dialRoute(dialing, a.directRoute(server))
 	if err == nil {
-		if err = callback.Open(c, nonce); err != nil {
+		if err = sitelink.OpenCallback(c, nonce); err != nil {
 			closeQuietly(c)
 		}
 	}
@@ -74,7 +73,7 @@ func (a *Agent) serveCalls(ctx context.Context, req *api.CallsRequest) (*api.Cal
 
 	waiting, cancel := context.WithTimeout(ctx, req.Wait)
 	defer cancel()
-	nonces := a.sites.hub.Await(waiting, callback.Target{NodeID: req.Member.ID, PeerAddr: req.Member.PeerAddr},
+	nonces := a.sites.hub.Await(waiting, sitelink.Target{NodeID: req.Member.ID, PeerAddr: req.Member.PeerAddr},
 		req.Received)
 	switch {
 	case ctx.Err() != nil:
@@ -121,11 +120,11 @@ func (a *Agent) directory() directory {
 }
 
 // spliceTarget returns the agent that a splice to a node reaches.
-func (a *Agent) spliceTarget(nodeID string) (callback.Target, bool) {
+func (a *Agent) spliceTarget(nodeID string) (sitelink.Target, bool) {
 	snap := a.server.Store().Snapshot()
 	n := snap.Node(nodeID)
 	if n == nil || snap.TrustedNode(nodeID) == nil {
-		return callback.Target{}, false
+		return sitelink.Target{}, false
 	}
-	return callback.Target{NodeID: n.ID, PeerAddr: n.PeerAddr}, true
+	return sitelink.Target{NodeID: n.ID, PeerAddr: n.PeerAddr}, true
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/auth/trust"
-	"github.com/drover-io/drover/network/sites/callback"
+	"github.com/drover-io/drover/network/sites/sitelink"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
 )
@@ -112,7 +112,7 @@ func (a *Agent) dialRoute(ctx context.Context, r route) (c net.Conn, err error) 
 	case !r.callback:
 		return a.network.Dial(ctx, r.addr)
 	case a.cfg.Server.Enabled:
-		c, err = a.sites.hub.Dial(ctx, callback.Target{NodeID: r.nodeID, PeerAddr: r.addr})
+		c, err = a.sites.hub.Dial(ctx, sitelink.Target{NodeID: r.nodeID, PeerAddr: r.addr})
 	default:
 		c, err = a.dialSplice(ctx, r.nodeID)
 	}
@@ -149,7 +149,7 @@ func (a *Agent) spliceThrough(ctx context.Context, server, nodeID string) (net.C
 		return nil, err
 	}
 
-	if err := callback.Splice(ctx, c, nodeID); err != nil {
+	if err := sitelink.Splice(ctx, c, nodeID); err != nil {
 		closeQuietly(c)
 		return nil, err
 	}

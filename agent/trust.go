@@ -9,7 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/auth/trust"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -25,7 +25,7 @@ type Membership struct {
 	Restore      string
 	RecoveryCode string // decrypts Restore; "" means the code that this agent stored as a server
 	// Backup is set if Restore is a backup location. The restore clears it, to release its memory.
-	Backup    *backupmanifest.Fetched
+	Backup    *backup.Fetched
 	LostNodes bool // none of the machines in Backup will return
 
 	// Timeout limits the retries of a join. 0 means five minutes, or one minute while no server is reachable. With 0,

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
@@ -33,14 +33,14 @@ func listOutdated(c *call) ([]state.NewerImage, error) {
 			"set-config --image-checks`", "checks for newer images are turned off in this cluster")
 	}
 
-	var uses []imageupdate.Use
+	var uses []images.Use
 	mayQuery := map[string]bool{} // by namespace
 	for j := range c.visibleJobs(snap) {
 		if _, known := mayQuery[j.Namespace]; !known {
 			mayQuery[j.Namespace] = c.grant.Allows(api.CapSubmitJob, j.Namespace) || c.s.readerChecks.take(j.Namespace)
 		}
 		if mayQuery[j.Namespace] {
-			uses = append(uses, imageupdate.Followed(snap, j)...)
+			uses = append(uses, images.Followed(snap, j)...)
 		}
 	}
 
@@ -53,14 +53,14 @@ func listOutdated(c *call) ([]state.NewerImage, error) {
 
 	checked, out := c.s.b.State.Snapshot(), []state.NewerImage{}
 	for j := range c.visibleJobs(checked) {
-		out = append(out, imageupdate.NewerOrUnchecked(checked, j)...)
+		out = append(out, images.NewerOrUnchecked(checked, j)...)
 	}
 	c.index = checked.Index()
 	return withCutOff(out, results), nil
 }
 
 // withCutOff adds the results that were not recorded to a list of findings.
-func withCutOff(found []state.NewerImage, results []imageupdate.Result) []state.NewerImage {
+func withCutOff(found []state.NewerImage, results []images.CheckResult) []state.NewerImage {
 	for _, r := range results {
 		if !r.CutOff {
 			continue
@@ -92,8 +92,8 @@ func (r *readerChecks) take(namespace string) bool {
 	return !isRecent
 }
 
-// watchTags implements imageupdate.Watcher.
-func (s *Server) watchTags(ctx context.Context, schedule *imageupdate.Schedule) error {
+// watchTags implements images.Watcher.
+func (s *Server) watchTags(ctx context.Context, schedule *images.CheckSchedule) error {
 	snap := s.b.State.Snapshot()
 	if snap.Passive() {
 		return nil
@@ -109,12 +109,12 @@ func (s *Server) watchTags(ctx context.Context, schedule *imageupdate.Schedule) 
 
 	var err error
 	for _, namespace := range schedule.DueNamespaces(snap, snap.Date(s.b.Now())) {
-		err = errs.First(err, s.checkTags(ctx, namespace, func(imageupdate.Use) bool { return true }))
+		err = errs.First(err, s.checkTags(ctx, namespace, func(images.Use) bool { return true }))
 	}
 
 	announced := false
 	err = errs.First(err, s.recordChecks(ctx, func(snap *state.Snapshot, now int64) (put, _ []state.ImageCheck) {
-		put = imageupdate.Announce(snap, now)
+		put = images.Announce(snap, now)
 		announced = len(put) > 0
 		return put, nil
 	}))
@@ -125,25 +125,25 @@ func (s *Server) watchTags(ctx context.Context, schedule *imageupdate.Schedule) 
 }
 
 // checkTags checks the selected tags of a namespace, and deletes the rows of those that are no longer used.
-func (s *Server) checkTags(ctx context.Context, namespace string, selects func(imageupdate.Use) bool) error {
+func (s *Server) checkTags(ctx context.Context, namespace string, selects func(images.Use) bool) error {
 	snap := s.b.State.Snapshot()
-	uses := imageupdate.FollowedIn(snap, namespace)
+	uses := images.FollowedIn(snap, namespace)
 	selected := slices.Collect(filtered(slices.Values(uses), selects))
 	if err := s.recordResults(ctx, s.ownResolver(ctx, snap).Check(ctx, selected)); err != nil {
 		return err
 	}
 
 	return s.recordChecks(ctx, func(snap *state.Snapshot, now int64) (_, remove []state.ImageCheck) {
-		return nil, imageupdate.Unused(snap, namespace, imageupdate.FollowedIn(snap, namespace), now)
+		return nil, images.UnusedChecks(snap, namespace, images.FollowedIn(snap, namespace), now)
 	})
 }
 
-func (s *Server) recordResults(ctx context.Context, results []imageupdate.Result) error {
+func (s *Server) recordResults(ctx context.Context, results []images.CheckResult) error {
 	if err := ctx.Err(); err != nil { // the registries are not the cause of the failures
 		return err
 	}
 	return s.recordChecks(ctx, func(snap *state.Snapshot, now int64) (put, _ []state.ImageCheck) {
-		return imageupdate.Record(snap, results, now), nil
+		return images.RecordChecks(snap, results, now), nil
 	})
 }
 
@@ -166,7 +166,7 @@ func (s *Server) recordChecks(
 	for _, cmd := range cmds {
 		snap := s.b.State.Snapshot()
 		cmd.Term, cmd.Time = snap.LeadTerm(), s.b.Now()
-		cmd.Jobs = imageupdate.AffectedJobs(snap, cmd)
+		cmd.Jobs = images.AffectedJobs(snap, cmd)
 		if err := s.proposeOwn(ctx, cmd); err != nil {
 			return err
 		}
@@ -175,7 +175,7 @@ func (s *Server) recordChecks(
 }
 
 // updateNextJob starts the automatic update that is due, if there is one.
-func (s *Server) updateNextJob(ctx context.Context, schedule *imageupdate.Schedule) error {
+func (s *Server) updateNextJob(ctx context.Context, schedule *images.CheckSchedule) error {
 	snap := s.b.State.Snapshot()
 	job := schedule.NextJob(snap, snap.Date(s.b.Now()))
 	if job == nil {
@@ -183,9 +183,9 @@ func (s *Server) updateNextJob(ctx context.Context, schedule *imageupdate.Schedu
 	}
 
 	// The last check may be hours old, and the image may have been withdrawn since.
-	own := imageupdate.Pinned(job)
-	err := s.checkTags(ctx, job.Namespace, func(u imageupdate.Use) bool {
-		return slices.ContainsFunc(own, func(o imageupdate.Use) bool { return o.Name == u.Name })
+	own := images.Pinned(job)
+	err := s.checkTags(ctx, job.Namespace, func(u images.Use) bool {
+		return slices.ContainsFunc(own, func(o images.Use) bool { return o.Name == u.Name })
 	})
 	snap = s.b.State.Snapshot()
 	current := snap.Job(job.Namespace, job.ID)
@@ -194,7 +194,7 @@ func (s *Server) updateNextJob(ctx context.Context, schedule *imageupdate.Schedu
 	}
 
 	job, date := current, snap.Date(s.b.Now())
-	due := imageupdate.Due(snap, job, date)
+	due := images.DueUpdates(snap, job, date)
 	if len(due) == 0 {
 		return nil
 	}
@@ -206,7 +206,7 @@ func (s *Server) updateNextJob(ctx context.Context, schedule *imageupdate.Schedu
 	s.log.Warn("cannot update a job to newer images", "namespace", job.Namespace, "job", job.ID, "error", refusal)
 	schedule.Postpone(job, date)
 	return s.recordChecks(ctx, func(snap *state.Snapshot, _ int64) (put, _ []state.ImageCheck) {
-		return imageupdate.Refuse(snap, due, refusal), nil
+		return images.RefuseUpdate(snap, due, refusal), nil
 	})
 }
 
@@ -214,7 +214,7 @@ func (s *Server) updateAutomatically(
 	ctx context.Context, snap *state.Snapshot, old *state.Job, due []state.NewerImage,
 ) error {
 	var pins []api.ImagePin
-	for _, u := range imageupdate.Followed(snap, old) {
+	for _, u := range images.Followed(snap, old) {
 		isOwn := func(n state.NewerImage) bool { return n.Image == u.Image && n.Digest == u.Digest }
 		if i := slices.IndexFunc(due, isOwn); i >= 0 {
 			pins = append(pins, pinOf(u, due[i].Newest))
@@ -233,5 +233,5 @@ func (s *Server) updateAutomatically(
 	if err := errs.First(refusal, c.admit(cmd)); err != nil {
 		return err
 	}
-	return s.proposeOwn(ctx, state.By{Actor: imageupdate.Actor, Command: cmd})
+	return s.proposeOwn(ctx, state.By{Actor: images.UpdateActor, Command: cmd})
 }

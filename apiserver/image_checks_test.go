@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/internal/testing/statetest"
@@ -31,7 +31,7 @@ func TestWhenTheLeaderQueriesRegistries(t *testing.T) {
 				return []api.ImageAnswer{{}}
 			},
 		}}
-		_ = s.watchTags(ctx, imageupdate.NewSchedule(c.Now-int64(6*time.Hour), c.Now))
+		_ = s.watchTags(ctx, images.NewCheckSchedule(c.Now-int64(6*time.Hour), c.Now))
 		return queried
 	}
 

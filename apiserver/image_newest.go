@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageshare"
 	"github.com/drover-io/drover/auth/acl"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/images/pinning"
 	"github.com/drover-io/drover/state"
 )
@@ -19,7 +19,7 @@ import (
 // imageRefreshUser is an optional extension of ImageProtocol.
 type imageRefreshUser interface {
 	UseImageRefresher(imageshare.Refresher)
-	UseImageWatcher(imageupdate.Watcher)
+	UseImageWatcher(images.Watcher)
 }
 
 // ownCall returns the call for the leader's queries outside a request. Only a job's namespace restricts it.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/images/imageprune"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,12 +37,12 @@ func (t *importTimes) last(img *state.Image) int64 {
 // listUnusedImages returns the candidates for pruning. A caller who has shares gets only those that it may remove.
 func listUnusedImages(c *call, snap *state.Snapshot) ([]*state.Image, error) {
 	p := parser{values: c.query}
-	minAge := p.duration("min_age", imageprune.MinAge)
+	minAge := p.duration("min_age", images.MinPruneAge)
 	visible, now := c.imageFilter(snap, api.CapImageWrite), c.clusterNow(snap)
 
-	candidates := imageprune.Unused
+	candidates := images.Unused
 	if p.flag("expendable") {
-		candidates = imageprune.Expendable
+		candidates = images.Expendable
 	}
 	return slices.DeleteFunc(candidates(snap), func(img *state.Image) bool {
 		age := time.Duration(now - c.s.importTimes.last(snap.Image(img.Digest)))

@@ -9,7 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageimport"
-	"github.com/drover-io/drover/images/imageprune"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -120,7 +120,7 @@ func (c *call) checkShareName(snap *state.Snapshot, name string) error {
 		mayRunAny := c.grant.Allows(api.CapSubmitJob, j.Namespace) && !c.grant.Confined(api.CapSubmitJob, j.Namespace)
 		return !mayRunAny && len(c.privileges(snap, j)) > 0
 	}
-	if slices.ContainsFunc(imageprune.VersionsNaming(snap, name), exceedsCaller) {
+	if slices.ContainsFunc(images.VersionsNaming(snap, name), exceedsCaller) {
 		return api.NewError(api.CodeForbidden, "choose another name",
 			"permission denied: a privileged job refers to %s, so importing it requires %s", name, api.CapImageWrite)
 	}
@@ -159,10 +159,10 @@ func (c *call) shareWarnings(snap *state.Snapshot, job *state.Job) (warnings []s
 		return nil
 	}
 
-	for _, img := range imageprune.ImagesOf(snap, job) {
+	for _, img := range images.ImportedFor(snap, job) {
 		if owner := imageimport.OwnerOf(img); owner != "" {
 			warnings = append(warnings, fmt.Sprintf("job %q is privileged, and runs image %s of namespace %q, which "+
-				"anyone who may deploy there can have imported", job.ID, imageprune.Label(img), owner))
+				"anyone who may deploy there can have imported", job.ID, images.Label(img), owner))
 		}
 	}
 	if len(warnings) == 0 || len(c.s.ownCall(c.ctx).privileges(snap, job)) == 0 {

@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/images/pinning"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
 // jobToUpdate returns a job that the caller may update to newer images, and its tasks with a followed tag.
-func (c *call) jobToUpdate(snap *state.Snapshot, id string) (*state.Job, []imageupdate.Use, error) {
+func (c *call) jobToUpdate(snap *state.Snapshot, id string) (*state.Job, []images.Use, error) {
 	job := snap.Job(c.opts.namespace, id)
 	if job == nil {
 		return nil, nil, errJobNotFound(c.opts.namespace, id)
@@ -24,7 +24,7 @@ func (c *call) jobToUpdate(snap *state.Snapshot, id string) (*state.Job, []image
 		return nil, nil, err
 	}
 
-	uses := imageupdate.Followed(snap, job)
+	uses := images.Followed(snap, job)
 	switch {
 	case job.Stop:
 		return nil, nil, api.NewError(api.CodeConflict, "start it with "+jobCommand("start", job),
@@ -32,7 +32,7 @@ func (c *call) jobToUpdate(snap *state.Snapshot, id string) (*state.Job, []image
 	case job.ScheduleOf != "":
 		return nil, nil, api.NewError(api.CodeConflict, "run "+c.command("job update", job.ScheduleOf),
 			"job %q gets its images from job %q", id, job.ScheduleOf)
-	case !imageupdate.Updatable(job):
+	case !images.Updatable(job):
 		return nil, nil, api.NewError(api.CodeConflict, "to run it with a newer image, submit it again",
 			"job %q runs to completion, and an update would repeat its work", id)
 	case len(uses) == 0:
@@ -102,7 +102,7 @@ func updateImages(c *call, req *api.JobUpdateRequest) (*api.JobRegisterResponse,
 
 	replan := "run " + jobCommand("update", old) + " again"
 	isForeign := func(p api.ImagePin) bool {
-		matches := func(u imageupdate.Use) bool { return pinOf(u, p.Digest) == p }
+		matches := func(u images.Use) bool { return pinOf(u, p.Digest) == p }
 		return !state.ValidDigest(p.Digest) || !slices.ContainsFunc(uses, matches)
 	}
 	if len(req.Pins) == 0 || len(req.Pins) > len(uses) || slices.ContainsFunc(req.Pins, isForeign) {
@@ -122,7 +122,7 @@ func updateImages(c *call, req *api.JobUpdateRequest) (*api.JobRegisterResponse,
 	return &c.applyResponse([]state.JobKey{{Namespace: old.Namespace, ID: old.ID}}).Jobs[0], nil
 }
 
-func pinOf(u imageupdate.Use, digest string) api.ImagePin {
+func pinOf(u images.Use, digest string) api.ImagePin {
 	return api.ImagePin{TaskGroup: u.Group.Name, Task: u.Task.Name, Image: u.Image, Digest: digest}
 }
 

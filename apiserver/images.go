@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/imagebackup"
-	"github.com/drover-io/drover/images/imageprune"
+	"github.com/drover-io/drover/backup"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/images/pinning"
 	"github.com/drover-io/drover/state"
 )
@@ -43,7 +43,7 @@ func watchImages(*call) watchFor {
 func listImages(c *call, snap *state.Snapshot) ([]api.ImageListItem, error) {
 	visible := c.imageFilter(snap, api.CapImageRead)
 	rows := filtered(snap.Images(), func(img *state.Image) bool {
-		return !img.Removed && imageprune.HasPrefix(img, c.opts.prefix) && visible(img)
+		return !img.Removed && images.HasPrefix(img, c.opts.prefix) && visible(img)
 	})
 	return page(c, rows, func(img *state.Image) string { return img.Digest }, func(img *state.Image) api.ImageListItem {
 		return api.ImageListItem{
@@ -76,7 +76,7 @@ func readImage(c *call, snap *state.Snapshot) (*api.ImageView, error) {
 	}
 	users := slices.DeleteFunc(snap.ImageUsers(img), func(j state.JobKey) bool { return !c.canSee(j.Namespace) })
 	return &api.ImageView{Image: snap.DatedImage(img), HolderNodes: ImageHoldersOf(snap, img), Jobs: users,
-		Restoring: imagebackup.NeedsRestore(snap, img)}, nil
+		Restoring: backup.ImageNeedsRestore(snap, img)}, nil
 }
 
 // ImageHoldersOf returns the nodes that store an image.

@@ -12,8 +12,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/ingress/inbound"
-	"github.com/drover-io/drover/ingress/routetest"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/rule"
 )
@@ -145,10 +144,10 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 	}
 	out.URL = q.URL.String()
 	out.Allocations = []state.ServiceRegistration{}
-	if out.Why = rejection(inbound.NormalizeURL(q.URL)); out.Why != "" {
+	if out.Why = rejection(ingress.NormalizeURL(q.URL)); out.Why != "" {
 		return out, nil
 	}
-	inbound.CleanHeaders(q.Header, false)
+	ingress.CleanHeaders(q.Header, false)
 	c.findRoute(snap, &out, q, local)
 	return out, nil
 }
@@ -157,7 +156,7 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Request, local netip.Addr) {
 	routing := snap.Routing(snap.Lent(), c.canSee)
 	all := routing.List()
-	test := routetest.New(snap.IngressConfig(), all, routing.Owners(), q, local)
+	test := ingress.NewRouteTest(snap.IngressConfig(), all, routing.Owners(), q, local)
 	found := test.Find(q)
 	switch stopped := test.FindStopped(snap, q, found); {
 	case stopped != nil && !c.canSee(stopped.Namespace):
@@ -180,7 +179,7 @@ func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Req
 	default:
 		out.Route = found.Route
 		if out.Why = guardIngress(test, &found.Route.Route, q); out.Why == "" {
-			out.Conditions = routetest.Conditions(&found.Route.Route)
+			out.Conditions = ingress.Conditions(&found.Route.Route)
 			out.Why = findBackends(snap, out, q)
 			c.selectStickyBackend(snap, out, q)
 		}
@@ -192,11 +191,11 @@ func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Req
 }
 
 // guardIngress returns why the proxy rejects a request that matches a route, or "".
-func guardIngress(test *routetest.Test, matched *state.Route, q *http.Request) (reason string) {
+func guardIngress(test *ingress.RouteTest, matched *state.Route, q *http.Request) (reason string) {
 	if !matched.IsHTTP() {
 		return ""
 	}
-	guard, err := inbound.NewGuard(matched)
+	guard, err := ingress.NewGuard(matched)
 	if err != nil {
 		return "a middleware " + err.Error()
 	}
@@ -266,7 +265,7 @@ func parseTestRequest(c *call) (*http.Request, error) {
 // findBackends sets the backends of the matched route in out. If there are none, it returns the reason.
 func findBackends(snap *state.Snapshot, out *api.IngressTest, q *http.Request) (reason string) {
 	r := out.Route
-	if reason = routetest.Rejection(&r.Route, q); reason != "" {
+	if reason = ingress.Rejection(&r.Route, q); reason != "" {
 		return reason
 	}
 	reason = "the service has no allocations"

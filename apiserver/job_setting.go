@@ -10,7 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/rule"
@@ -84,7 +84,7 @@ func checkSetting(job *state.Job, req *deploy.SettingChange) error {
 	case req.JobModifyIndex != job.JobModifyIndex:
 		return api.NewError(api.CodeConflict, "review what changed, and try again",
 			"job %q was changed in the meantime", job.ID)
-	case !job.Stop && !imageupdate.Updatable(job):
+	case !job.Stop && !images.Updatable(job):
 		return api.NewError(api.CodeConflict, "change it where it is defined",
 			"job %q runs to completion or belongs to another job, so its settings cannot be changed", job.ID)
 	}

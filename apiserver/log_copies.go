@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/logs/logstore"
+	"github.com/drover-io/drover/logs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -271,7 +271,7 @@ func readLogCopy(c *call, req api.LogsRequest, plain bool) error {
 	buffer := bufio.NewWriterSize(flushWriter{c.w}, maxUnsent)
 	out := frameWriter{w: buffer, plain: plain}
 	_ = out.emit(api.StreamFrame{Note: note}) // Flush returns the error
-	for e := range (logstore.Query{LogsRequest: req, Now: time.Now()}).Select(found.copies) {
+	for e := range (logs.Query{LogsRequest: req, Now: time.Now()}).Select(found.copies) {
 		if err := out.emit(frameOf(e)); err != nil {
 			return err
 		}
@@ -283,7 +283,7 @@ func readLogCopy(c *call, req api.LogsRequest, plain bool) error {
 	return unreachable // the task may still be running, so the stream must not end as if it had exited
 }
 
-func frameOf(e logstore.Entry) api.StreamFrame {
+func frameOf(e logs.Entry) api.StreamFrame {
 	if e.Missing > 0 {
 		return api.StreamFrame{Note: e.Note()}
 	}
@@ -309,7 +309,7 @@ func (j *jobLogs) readCopy(ctx context.Context, p *nodeLogs, outage string, emit
 	if err := emit(api.LogLine{Note: note, Copied: copied, Incomplete: !copied}); err != nil {
 		return err
 	}
-	for e := range (logstore.Query{LogsRequest: req.LogsRequest, Match: match, Now: time.Now()}).Select(found.copies) {
+	for e := range (logs.Query{LogsRequest: req.LogsRequest, Match: match, Now: time.Now()}).Select(found.copies) {
 		line := api.LogLine{
 			Time: e.Time, Alloc: e.Copy.AllocID, Task: e.Copy.Task, Stream: e.Stream.String(), Line: string(e.Text),
 			Offset: e.End, Approximate: e.Approximate, Raw: e.Raw(),

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/apply"
-	"github.com/drover-io/drover/images/imageprune"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -58,7 +58,7 @@ func (c *call) stackContents() (*stackContents, error) {
 	s.jobs = append(s.jobs, last...)
 	maps.DeleteFunc(s.ids, func(_ string, isOwn bool) bool { return !isOwn })
 
-	for _, v := range imageprune.StoredVersions(snap) {
+	for _, v := range images.StoredVersions(snap) {
 		if v.Namespace == k.Namespace && s.ids[v.ID] {
 			s.own = append(s.own, v)
 		} else {
@@ -202,7 +202,7 @@ func (s *stackContents) variables() (out []stackItem) {
 }
 
 func (s *stackContents) images() (out []stackItem) {
-	own, others := imageprune.Users(s.snap, s.own), imageprune.Users(s.snap, s.others)
+	own, others := images.Users(s.snap, s.own), images.Users(s.snap, s.others)
 	isChosen := func(name string) bool { return imageimport.NamespaceOf(name) == "" }
 
 	for img := range s.snap.Images() {
@@ -213,7 +213,7 @@ func (s *stackContents) images() (out []stackItem) {
 			continue
 		}
 
-		item := stackItem{StackItem: api.StackItem{Kind: itemImage, Name: imageprune.Label(img)}, key: img.Digest}
+		item := stackItem{StackItem: api.StackItem{Kind: itemImage, Name: images.Label(img)}, key: img.Digest}
 		switch other := others[img.Digest]; {
 		case !strings.HasPrefix(origin, imageimport.BuildMark) || slices.ContainsFunc(img.Names, isChosen):
 			item.Kept = notCreated

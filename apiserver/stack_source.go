@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/apply/git/follow"
 	"github.com/drover-io/drover/apply/git/gitfetch"
 	"github.com/drover-io/drover/apply/git/stacksource"
 	"github.com/drover-io/drover/auth/acl"
@@ -63,7 +62,7 @@ func (c *call) sourceView(snap *state.Snapshot) *api.StackSourceView {
 		Result: string(status.Result), Reason: status.Reason, Drift: status.Drift, LastRun: datedRun(snap, src.LastRun),
 	}
 	if !c.grant.Allows(api.CapACLWrite, "") {
-		v.Settings.Args = follow.HideVariables(v.Settings.Args)
+		v.Settings.Args = stacksource.HideVariables(v.Settings.Args)
 	}
 
 	if src.Applied != nil {
@@ -89,7 +88,7 @@ func datedRun(snap *state.Snapshot, run *state.SourceRun) *state.SourceRun {
 }
 
 // openSource returns the decrypted source of the stack in the path with its SettingsIndex, or zero values.
-func (c *call) openSource(snap *state.Snapshot) (s follow.Source, index uint64, err error) {
+func (c *call) openSource(snap *state.Snapshot) (s stacksource.Settings, index uint64, err error) {
 	src := snap.StackSource(c.opts.namespace, c.id())
 	if src == nil {
 		return s, 0, nil
@@ -105,7 +104,7 @@ func (c *call) openSource(snap *state.Snapshot) (s follow.Source, index uint64, 
 }
 
 // storeSource stores the source of the stack in the path, unless it has changed since index.
-func (c *call) storeSource(s follow.Source, index uint64) error {
+func (c *call) storeSource(s stacksource.Settings, index uint64) error {
 	key, err := c.dataKey()
 	if err != nil {
 		return err
@@ -134,7 +133,7 @@ func followStack(c *call, req *api.StackFollowRequest) (*api.StackFollowResponse
 		}
 	}
 
-	next, warnings, err := follow.Update(c.id(), old, req, func(remote gitfetch.URL) (string, error) {
+	next, warnings, err := stacksource.UpdateSettings(c.id(), old, req, func(remote gitfetch.URL) (string, error) {
 		if snap.Passive() {
 			return "", errors.New("a restored cluster contacts no Git server until it is resumed; pass the public " +
 				"key with --host-key")

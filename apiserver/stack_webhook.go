@@ -7,8 +7,8 @@ import (
 	"net/url"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/apply/git/follow"
 	"github.com/drover-io/drover/apply/git/forge"
+	"github.com/drover-io/drover/apply/git/stacksource"
 )
 
 func revealWebhook(c *call, req *api.StackWebhookRequest) (*api.StackWebhook, error) {
@@ -21,7 +21,7 @@ func revealWebhook(c *call, req *api.StackWebhookRequest) (*api.StackWebhook, er
 	}
 
 	if _, repeated := snap.Answered(c.requestID); req.Rotate && !repeated {
-		src.WebhookSecret = follow.NewWebhookSecret()
+		src.WebhookSecret = stacksource.NewWebhookSecret()
 		if err := c.storeSource(src, index); err != nil {
 			return nil, err
 		}
@@ -44,7 +44,7 @@ func revealWebhook(c *call, req *api.StackWebhookRequest) (*api.StackWebhook, er
 func receiveWebhook(c *call) error {
 	// Without a source, a secret that nobody knows gives the same response after the same work.
 	src, _, _ := c.openSource(c.s.b.State.Snapshot()) // `drover health` reports credentials that cannot be read
-	secret := cmp.Or(src.WebhookSecret, follow.NewWebhookSecret())
+	secret := cmp.Or(src.WebhookSecret, stacksource.NewWebhookSecret())
 
 	valid, err := forge.Verify(c.r.Header, c.in, secret)
 	if valid {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
-	"github.com/drover-io/drover/images/imageprune"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
@@ -70,7 +70,7 @@ func (c *call) checkEnvFileAccess(snap *state.Snapshot, path string) error {
 // current one first. One that is newer than the job is kept, because its version may be about to be registered.
 func (c *call) pruneEnvFiles(snap *state.Snapshot) (kept []*state.Variable, err error) {
 	job, prefix := snap.Job(c.opts.namespace, c.id()), deploy.EnvFilePrefix(c.id())
-	own, all := snap.JobVersions(c.opts.namespace, c.id()), imageprune.StoredVersions(snap)
+	own, all := snap.JobVersions(c.opts.namespace, c.id()), images.StoredVersions(snap)
 
 	for v := range snap.Variables(c.opts.namespace, prefix) {
 		generated := envFileID.MatchString(strings.TrimPrefix(v.Path, prefix))

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/failfast"
 	"github.com/drover-io/drover/status/jobcondition"
@@ -106,14 +106,14 @@ func jobListItem(snap *state.Snapshot, j *state.Job, standing state.Standing) ap
 		JobSummary: summaryWithCondition(snap, j), Version: j.Version, SubmitTime: snap.Date(j.SubmitTime),
 		CreateIndex: j.CreateIndex, ModifyIndex: j.ModifyIndex, JobModifyIndex: j.JobModifyIndex, Meta: j.Meta,
 		ParentID: j.ParentID, Periodic: j.Periodic != nil, ParameterizedJob: j.ParameterizedJob != nil,
-		Stack: j.Stack, ScheduleOf: j.ScheduleOf, Standing: standing, NewerImages: len(imageupdate.Newer(snap, j)),
+		Stack: j.Stack, ScheduleOf: j.ScheduleOf, Standing: standing, NewerImages: len(images.Newer(snap, j)),
 	}
 }
 
 func jobView(snap *state.Snapshot, j *state.Job, date time.Time) *api.JobView {
 	return &api.JobView{Job: snap.DatedJob(j), Status: snap.JobStatus(j), StatusDescription: statusDescription(j),
 		JobSummary: summaryWithCondition(snap, j), NextRuns: nextRuns(j, date),
-		HasSubmission: snap.Submission(j.Namespace, j.ID, j.Version) != nil, NewerImages: imageupdate.Newer(snap, j)}
+		HasSubmission: snap.Submission(j.Namespace, j.ID, j.Version) != nil, NewerImages: images.Newer(snap, j)}
 }
 
 func allocListItem(snap *state.Snapshot, a *state.Alloc) api.AllocListItem {

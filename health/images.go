@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/condition"
@@ -45,7 +45,7 @@ func (o *overview) checkImageUpdates() {
 		if !j.UpdatesImages() || !o.visible(j.Namespace) || warnings == maxImageWarnings {
 			continue
 		}
-		if why := imageupdate.Obstacle(o.snap, j, o.out.Now); why != "" {
+		if why := images.UpdateObstacle(o.snap, j, o.out.Now); why != "" {
 			warnings++
 			o.warn(state.Problem{
 				Kind: state.ProblemRegistry, Subject: subjectOf(j), What: "job is not updated automatically", Why: why,

@@ -3,7 +3,7 @@ package sched
 import (
 	"github.com/drover-io/drover/ingress/certplan"
 	"github.com/drover-io/drover/network/sites"
-	"github.com/drover-io/drover/nodes/nodeloss"
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/sched/internal/variables"
 	"github.com/drover-io/drover/state"
@@ -48,12 +48,12 @@ type Evidence string
 
 // Kinds of evidence, best first. A node without evidence keeps its status.
 const (
-	EvidenceNone    Evidence = nodeloss.EvidenceNone
-	EvidenceFresh   Evidence = nodeloss.EvidenceFresh   // the lease is current
-	EvidenceAnswers Evidence = nodeloss.EvidenceAnswers // the lease has expired, but the agent responds to probes
-	EvidenceAccepts Evidence = nodeloss.EvidenceAccepts // the lease has expired; the agent accepts connections only
-	EvidenceRefused Evidence = nodeloss.EvidenceRefused // connections are refused: the agent died, containers may run
-	EvidenceSilent  Evidence = nodeloss.EvidenceSilent  // unreachable from a quorum of voters, each probing separately
+	EvidenceNone    Evidence = nodes.EvidenceNone
+	EvidenceFresh   Evidence = nodes.EvidenceFresh   // the lease is current
+	EvidenceAnswers Evidence = nodes.EvidenceAnswers // the lease has expired, but the agent responds to probes
+	EvidenceAccepts Evidence = nodes.EvidenceAccepts // the lease has expired; the agent accepts connections only
+	EvidenceRefused Evidence = nodes.EvidenceRefused // connections are refused: the agent died, containers may run
+	EvidenceSilent  Evidence = nodes.EvidenceSilent  // unreachable from a quorum of voters, each probing separately
 )
 
 // Observation is the evidence about one node.
@@ -70,28 +70,28 @@ type Observation struct {
 func NodeLoss(
 	snap *state.Snapshot, obs []Observation, g Guard, now int64, opts Options,
 ) (cmds []state.Command, next Guard, wake int64) {
-	observed := make([]nodeloss.Observation, len(obs))
+	observed := make([]nodes.Observation, len(obs))
 	for i, o := range obs {
-		observed[i] = nodeloss.Observation{NodeID: o.NodeID, Evidence: string(o.Evidence), Since: o.Since, Boot: o.Boot}
+		observed[i] = nodes.Observation{NodeID: o.NodeID, Evidence: string(o.Evidence), Since: o.Since, Boot: o.Boot}
 	}
 
 	opts = opts.orDefault()
-	cmds, guard, wake := nodeloss.Decide(snap, observed, nodeloss.Guard(g), now,
-		nodeloss.Options{LostAfter: opts.LostAfter, EvictionHold: opts.EvictionHold})
+	cmds, guard, wake := nodes.DecideLoss(snap, observed, nodes.Guard(g), now,
+		nodes.LossOptions{LostAfter: opts.LostAfter, EvictionHold: opts.EvictionHold})
 	return cmds, Guard(guard), wake
 }
 
 // States of the eviction guard for one pool.
 const (
-	GuardFree    = nodeloss.GuardFree    // failed nodes are marked down immediately
-	GuardSlow    = nodeloss.GuardSlow    // nodes are marked down at a limited rate
-	GuardHolding = nodeloss.GuardHolding // a network failure is likely, so no node is marked down
+	GuardFree    = nodes.GuardFree    // failed nodes are marked down immediately
+	GuardSlow    = nodes.GuardSlow    // nodes are marked down at a limited rate
+	GuardHolding = nodes.GuardHolding // a network failure is likely, so no node is marked down
 )
 
 // Guard keeps a network failure from rescheduling every allocation at the same time. It records which nodes were
 // recently marked down and which pools became unreachable. The zero value is ready to use. A returned Guard is
 // immutable.
-type Guard nodeloss.Guard
+type Guard nodes.Guard
 
 // GuardView is the state of the eviction guard as shown in the node status and metrics.
 type GuardView struct {
@@ -99,11 +99,11 @@ type GuardView struct {
 }
 
 // PoolGuardView is the state of the eviction guard for one node pool.
-type PoolGuardView nodeloss.PoolGuardView
+type PoolGuardView nodes.PoolGuardView
 
 // View returns the guard's state for display: one row for each pool that has any state, ordered by name.
 func (g Guard) View() (v GuardView) {
-	for _, p := range nodeloss.Guard(g).View() {
+	for _, p := range nodes.Guard(g).View() {
 		v.Pools = append(v.Pools, PoolGuardView(p))
 	}
 	return v

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/testing/simnet"
-	"github.com/drover-io/drover/network/sites/callback"
+	"github.com/drover-io/drover/network/sites/sitelink"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
 )
@@ -39,7 +39,7 @@ func TestSitesSpliceOnlyBetweenMembers(t *testing.T) {
 		splice := func(as, to *trust.Member) error {
 			conn := dialFirstServer(t, house.Host, as)
 			defer conn.Close()
-			return callback.Splice(t.Context(), conn, to.NodeID)
+			return sitelink.Splice(t.Context(), conn, to.NodeID)
 		}
 
 		if err := splice(houseKeys, officeKeys); err != nil {
@@ -79,7 +79,7 @@ func TestSitesVerifyWhoCallsBack(t *testing.T) {
 
 		raw := dialFirstServer(t, office.Host, nil)
 		defer raw.Close()
-		_ = callback.Open(raw, calls.Nonces[len(calls.Nonces)-1]) // the handshake would fail too
+		_ = sitelink.OpenCallback(raw, calls.Nonces[len(calls.Nonces)-1]) // the handshake would fail too
 		conn, err := workers.loadKeys(office).Accept(t.Context(), raw)
 		if err != nil {
 			t.Fatal(err)

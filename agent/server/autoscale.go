@@ -10,9 +10,9 @@ import (
 
 	"github.com/drover-io/drover/autoscale"
 	"github.com/drover-io/drover/autoscale/load"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/backupleader"
-	"github.com/drover-io/drover/backup/imagebackup"
-	"github.com/drover-io/drover/images/imageprune"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -150,8 +150,8 @@ func (s *Server) overview(
 		out.Warnings = append(out.Warnings, t.upgrades.RestoreWarnings(snap)...)
 		out.Warnings = append(out.Warnings, t.images.Warnings(visible)...)
 	}
-	out.Warnings = append(out.Warnings, imageprune.Warnings(snap)...)
-	out.Warnings = append(out.Warnings, imagebackup.LostWarnings(snap)...)
+	out.Warnings = append(out.Warnings, images.PruneWarnings(snap)...)
+	out.Warnings = append(out.Warnings, backup.LostImageWarnings(snap)...)
 	out.Warnings = append(out.Warnings, backupleader.Warnings(snap, visible, s.Date())...)
 	out.Warnings = append(out.Warnings, s.versionWarnings(snap)...)
 	return out

@@ -3,21 +3,21 @@ package server
 import (
 	"context"
 
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
 // UseImageWatcher sets the function with which the leader checks for newer images.
-func (s *Server) UseImageWatcher(watch imageupdate.Watcher) { s.imageWatcher.Store(&watch) }
+func (s *Server) UseImageWatcher(watch images.Watcher) { s.imageWatcher.Store(&watch) }
 
-// watchImages checks for newer images until ctx is canceled. lastEntry is as for imageupdate.NewSchedule.
+// watchImages checks for newer images until ctx is canceled. lastEntry is as for images.NewCheckSchedule.
 func (t *term) watchImages(ctx context.Context, lastEntry int64) error {
-	schedule := imageupdate.NewSchedule(lastEntry, t.date().UnixNano())
-	for pause.Aligned(ctx, imageupdate.Tick) == nil {
+	schedule := images.NewCheckSchedule(lastEntry, t.date().UnixNano())
+	for pause.Aligned(ctx, images.CheckTick) == nil {
 		if t.awaitTags(ctx) {
-			schedule = imageupdate.NewSchedule(0, t.date().UnixNano())
+			schedule = images.NewCheckSchedule(0, t.date().UnixNano())
 			continue
 		}
 
@@ -33,7 +33,7 @@ func (t *term) watchImages(ctx context.Context, lastEntry int64) error {
 func (t *term) awaitTags(ctx context.Context) (wasIdle bool) {
 	changes := t.s.store.Watch(state.KeyJobs(), state.KeyImages(), state.KeyMeta())
 	defer changes.Stop()
-	if !imageupdate.Idle(t.s.store.Snapshot()) {
+	if !images.NothingToCheck(t.s.store.Snapshot()) {
 		return false
 	}
 

@@ -29,8 +29,8 @@ import (
 	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/images/imageupdate"
-	"github.com/drover-io/drover/logs/logstore"
+	"github.com/drover-io/drover/images"
+	"github.com/drover-io/drover/logs"
 	"github.com/drover-io/drover/metrics"
 	"github.com/drover-io/drover/network/netleader"
 	"github.com/drover-io/drover/nodes/liveness"
@@ -120,7 +120,7 @@ type Server struct {
 	term       atomic.Pointer[term] // nil unless this server is the leader
 
 	refresher    atomic.Pointer[imageshare.Refresher] // nil until the API server exists
-	imageWatcher atomic.Pointer[imageupdate.Watcher]  // likewise
+	imageWatcher atomic.Pointer[images.Watcher]       // likewise
 
 	serveSource stacksource.ServeFunc // set by the API server before this one runs
 
@@ -135,7 +135,7 @@ type Server struct {
 	duplicates sync.Map // a duplicate by node ID
 
 	auditLog *audit.Log
-	logs     *logstore.Store
+	logs     *logs.Store
 	backups  *statesnap.Scheduler
 	removals recentRemovals // recently removed servers
 	removing chan struct{}  // semaphore held while a server is being removed from the Raft configuration
@@ -158,7 +158,7 @@ func Open(cfg Config) (*Server, error) {
 		Ping: func(ctx context.Context, addr string) (*api.PingResponse, error) { return s.peers.To(addr).Ping(ctx) },
 	}
 	s.voterPoll.Store(&voterPoll{})
-	s.logs = logstore.New(s.path("task-logs"), s.store.Snapshot, s.logCapacity)
+	s.logs = logs.NewStore(s.path("task-logs"), s.store.Snapshot, s.logCapacity)
 	s.backups = s.newBackupScheduler()
 	s.peering = s.newPeering()
 	s.markAdmitted = sync.OnceFunc(func() { close(s.admitted) })

@@ -7,7 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/appview"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/jobcondition"
 )
@@ -51,7 +51,7 @@ func shortName(j *state.Job, g *state.TaskGroup) string {
 // addGroups adds the groups of a job that has allocations. uses counts the application's groups by shortName.
 func (r *Reader) addGroups(v *appview.ApplicationView, j *state.Job, uses map[string]int) {
 	counts, standing := r.Counts(r.Snap, j).Summary, r.Standing(j)
-	newer := imageupdate.Newer(r.Snap, j)
+	newer := images.Newer(r.Snap, j)
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		name := shortName(j, g)
@@ -160,7 +160,7 @@ func (r *Reader) scheduledGroup(j *state.Job, g *state.TaskGroup) appview.Applic
 func (r *Reader) command(name string, j *state.Job, g *state.TaskGroup) appview.ApplicationCommand {
 	c := commandOf(name, g)
 	c.Job, c.State, c.Parameterized = j.ID, r.Standing(j), j.ParameterizedJob != nil
-	c.LastRun, c.NewerImage = r.lastRun(j), newerIn(g, imageupdate.Newer(r.Snap, j))
+	c.LastRun, c.NewerImage = r.lastRun(j), newerIn(g, images.Newer(r.Snap, j))
 	if p := j.Periodic; p != nil {
 		c.Schedule, c.TimeZone = p.Specs, p.TimeZone
 		if p.Spec != "" {

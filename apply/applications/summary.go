@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/api/appview"
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apply/git/stacksource"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/jobcondition"
@@ -32,7 +32,7 @@ func (r *Reader) Summarize(a *Application) {
 		if s := r.Standing(j); a.State == "" || urgency(s) < urgency(a.State) {
 			a.State, a.StateJob = s, j.ID
 		}
-		for _, n := range imageupdate.Newer(r.Snap, j) {
+		for _, n := range images.Newer(r.Snap, j) {
 			newer[n.Image] = true
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -57,7 +57,7 @@ func (w Viewer) Backup(snap *state.Snapshot, b *state.Backup) *api.Backup {
 	}
 
 	out.Partial, out.Damaged = b.Partial() || len(damaged) > 0, damaged
-	out.Unverified = out.Unverified || unverified(settings, backupmanifest.RepositoryOf(b))
+	out.Unverified = out.Unverified || unverified(settings, backup.RepositoryOf(b))
 	for _, image := range b.Images {
 		out.Images = append(out.Images, image)
 		out.Bytes += image.Bytes

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/internal/atomicfile"
@@ -38,7 +38,7 @@ type AuditLog struct {
 func (s *Service) collectAuditLogs(ctx context.Context, l *location, dir string) (paths []string) {
 	logs := s.cfg.AuditLogs()
 	ids := slices.Sorted(maps.Keys(logs))
-	pathOf := func(id string) string { return filepath.Join(dir, backupmanifest.AuditFile(id)) }
+	pathOf := func(id string) string { return filepath.Join(dir, backup.AuditFile(id)) }
 
 	failures := make([]error, len(ids))
 	var wg sync.WaitGroup
@@ -86,9 +86,9 @@ func (l *location) copyAuditLog(ctx context.Context, snap *state.Snapshot, path 
 	}
 
 	previous, name := backups[len(backups)-1], filepath.Base(path)
-	return l.with(ctx, backupmanifest.RepositoryOf(previous), rest.Read,
+	return l.with(ctx, backup.RepositoryOf(previous), rest.Read,
 		func(ctx context.Context, r *restic.Repository) error {
-			m, err := backupmanifest.Read(ctx, r, previous.Snapshot)
+			m, err := backup.ReadManifest(ctx, r, previous.Snapshot)
 			if err != nil || !slices.Contains(m.AuditLogs, name) {
 				return err
 			}

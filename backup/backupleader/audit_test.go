@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,7 +35,7 @@ func TestOlderBackupHasTheNewestAuditLogsAndRevocations(t *testing.T) {
 	c.ok(c.tryBackup())
 	c.wantHealth()
 
-	f, err := backupmanifest.Fetch(t.Context(), c.s3.Config, c.snap().RecoveryCode(), time.Unix(0, older.Time))
+	f, err := backup.Fetch(t.Context(), c.s3.Config, c.snap().RecoveryCode(), time.Unix(0, older.Time))
 	c.ok(err)
 	if f.Backup.ID != older.ID || f.AccessAsOf != c.newest().Time {
 		t.Errorf("fetched backup %s with the access of %d", f.Backup.ID, f.AccessAsOf)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/internal/errs"
@@ -26,7 +26,7 @@ func (s *Service) take(ctx context.Context, l *location, manual bool) (*state.Ba
 	if err := s.finishTakeover(ctx, l); err != nil {
 		return nil, err
 	}
-	if backupmanifest.DisplacedUnfenced(l.settings.Writer) && len(s.cfg.Store.Snapshot().Backups()) == 0 {
+	if backup.DisplacedUnfenced(l.settings.Writer) && len(s.cfg.Store.Snapshot().Backups()) == 0 {
 		if err := s.syncBackups(ctx, l); err != nil && !restic.IsDamage(err) { // see followsUnfenced
 			return nil, err
 		}
@@ -240,7 +240,7 @@ func (s *Service) countBytes(u unit) func(api.NodeBackupProgress) {
 // writeManifest completes a backup and returns its snapshot.
 func (l *location) writeManifest(ctx context.Context, snap *state.Snapshot, b *state.Backup,
 	auditLogs ...string) (id string, err error) {
-	m := backupmanifest.Manifest{
+	m := backup.Manifest{
 		ClusterID: l.clusterID, Backup: *b, Passwords: map[string]string{}, RecoveryCode: snap.RecoveryCode(),
 		Fenced: true,
 	}
@@ -248,9 +248,9 @@ func (l *location) writeManifest(ctx context.Context, snap *state.Snapshot, b *s
 		m.Passwords[v.Repository] = l.password(v.Repository)
 	}
 
-	repository := backupmanifest.RepositoryOf(b)
+	repository := backup.RepositoryOf(b)
 	err = l.with(ctx, repository, rest.Append, func(ctx context.Context, r *restic.Repository) (err error) {
-		id, err = backupmanifest.Write(ctx, r, m, snap.Backup, auditLogs...)
+		id, err = backup.WriteManifest(ctx, r, m, snap.Backup, auditLogs...)
 		return err
 	})
 	return id, err

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/state"
 )
 
 // writtenBy returns the repositories to which a backup has added a snapshot.
 func writtenBy(b *state.Backup) []string {
-	all := []string{backupmanifest.RepositoryOf(b)}
+	all := []string{backup.RepositoryOf(b)}
 	for _, v := range b.Volumes {
 		if v.Error == "" && v.Snapshot != "" {
 			all = append(all, v.Repository)

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/state"
@@ -22,7 +22,7 @@ import (
 const maxParts = 256
 
 func ofCluster(repository string) bool {
-	return backupmanifest.Original(repository) == clusterRepository
+	return backup.OriginalRepository(repository) == clusterRepository
 }
 
 // Damaged returns the damaged repositories that the newest backup needs. The others affect only older backups.
@@ -160,7 +160,7 @@ func (s *Service) setSuspect(ctx context.Context, l *location, repository string
 
 // prepareCluster returns the repository for the manifest, the state and the images of a new backup.
 func (s *Service) prepareCluster(ctx context.Context, l *location, snap *state.Snapshot) (string, error) {
-	all, err := backupmanifest.Repositories(ctx, l.store, snap.Backups()...)
+	all, err := backup.Repositories(ctx, l.store, snap.Backups()...)
 	if err != nil {
 		return "", err
 	}
@@ -182,7 +182,7 @@ func (s *Service) prepareVolume(ctx context.Context, l *location, original strin
 func (s *Service) prepare(ctx context.Context, l *location, repository, parent string, failed bool) (string, error) {
 	if !s.isDamaged(repository) {
 		if mayBePruned(s.cfg.Store.Snapshot(), repository, s.cfg.Clock()) {
-			return s.prepare(ctx, l, backupmanifest.Replacement(repository), "", false)
+			return s.prepare(ctx, l, backup.ReplacementRepository(repository), "", false)
 		}
 
 		if err := s.recordDamage(ctx, l, repository, s.inspect(ctx, l, repository, parent, failed)); err != nil {
@@ -193,7 +193,7 @@ func (s *Service) prepare(ctx context.Context, l *location, repository, parent s
 		return repository, l.noteIndex(ctx, repository)
 	}
 
-	return s.prepare(ctx, l, backupmanifest.Replacement(repository), "", false)
+	return s.prepare(ctx, l, backup.ReplacementRepository(repository), "", false)
 }
 
 // inspect creates a repository, or checks that it opens and has all the data that its index lists. It reads that data

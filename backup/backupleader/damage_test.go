@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
 	st "github.com/drover-io/drover/internal/testing/statetest"
@@ -219,7 +219,7 @@ func TestBackupsRecoverFromDamage(t *testing.T) {
 	c.wantHealth("older backups may not be restorable")
 
 	c.ok(bucket.Remove(ctx, "drover.json"))
-	fetched, err := backupmanifest.Fetch(ctx, c.s3.Config, c.snap().RecoveryCode(), time.Time{})
+	fetched, err := backup.Fetch(ctx, c.s3.Config, c.snap().RecoveryCode(), time.Time{})
 	c.ok(err)
 	c.wantContent(fetched.Backup.Volumes[0], content)
 

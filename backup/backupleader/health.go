@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -128,7 +128,7 @@ func describeDamage(snap *state.Snapshot, repositories []string, visible func(st
 		}
 
 		for _, b := range snap.Backups() {
-			if backupmanifest.RepositoryOf(b) == repository {
+			if backup.RepositoryOf(b) == repository {
 				subject = "state and images up to backup " + b.ID
 			}
 			for _, v := range b.Volumes {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/imagebackup"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/internal/errs"
@@ -44,7 +44,7 @@ func (s *Service) saveImages(ctx context.Context, l *location, snap *state.Snaps
 	var all []state.BackupImage
 	backups := snap.Backups()
 	for _, img := range images {
-		entry := state.BackupImage{Digest: img.Digest, Bytes: img.Size, Snapshot: imagebackup.Snapshot(backups, img)}
+		entry := state.BackupImage{Digest: img.Digest, Bytes: img.Size, Snapshot: backup.ImageSnapshot(backups, img)}
 		if !slices.Contains(stored, entry.Snapshot) {
 			entry.Snapshot, err = s.saveImage(ctx, l, repository, img)
 			if ctx.Err() != nil || ofLocation(err) {
@@ -109,7 +109,7 @@ func (s *Service) readImage(ctx context.Context, holder *state.Node, img *state.
 		defer silence.Reset(holderSilence)
 		return w.Write(p)
 	})
-	err := imagebackup.WriteArchive(out, img, func(digest string) (io.ReadCloser, error) {
+	err := backup.WriteImageArchive(out, img, func(digest string) (io.ReadCloser, error) {
 		return s.cfg.Peer(holder.PeerAddr).ReadImageBlob(ctx, digest, 0)
 	})
 	if err != nil {

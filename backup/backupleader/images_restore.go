@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/imagebackup"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/internal/pause"
@@ -62,13 +62,13 @@ func (s *Service) RestoreImages(ctx context.Context) error {
 
 func imageLost(snap *state.Snapshot, digest string) bool {
 	img := snap.Image(digest)
-	return img != nil && imagebackup.NeedsRestore(snap, img)
+	return img != nil && backup.ImageNeedsRestore(snap, img)
 }
 
 // nextImage returns the image to restore now, or nil. Those that jobs use come first.
 func nextImage(snap *state.Snapshot, attempts map[string]imageAttempts, now time.Time) (unused *state.Image) {
 	for img := range snap.Images() {
-		if now.Before(attempts[img.Digest].next) || !imagebackup.NeedsRestore(snap, img) {
+		if now.Before(attempts[img.Digest].next) || !backup.ImageNeedsRestore(snap, img) {
 			continue
 		}
 		if len(snap.ImageUsers(img)) > 0 {
@@ -118,7 +118,7 @@ func (s *Service) restoreImage(ctx context.Context, snap *state.Snapshot, img *s
 	defer stall.Stop()
 
 	s.cfg.Log.Info("restoring an image", "digest", img.Digest, "node", node.Name)
-	snapshot := imagebackup.Snapshot(snap.Backups(), img)
+	snapshot := backup.ImageSnapshot(snap.Backups(), img)
 	repository := referenced(snap).repositoryWith(snapshot)
 	dump := func(ctx context.Context, w io.Writer) error {
 		out := writerFunc(func(p []byte) (int, error) {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth/trust"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	clusterRepository = backupmanifest.Repository
+	clusterRepository = backup.ClusterRepository
 	volumesDir        = "volumes"
 	nameLength        = 32 // hexadecimal digits in the name of a volume's repository
 )
@@ -207,7 +207,7 @@ func (l *location) snapshots(ctx context.Context, repository string) (ids []stri
 
 // lastUsed returns the newest of the cluster's repositories that has snapshots, or else the first one.
 func (l *location) lastUsed(ctx context.Context) (repository string, snapshots []string, _ error) {
-	all, err := backupmanifest.Repositories(ctx, l.store)
+	all, err := backup.Repositories(ctx, l.store)
 	if err != nil {
 		return clusterRepository, nil, err
 	}
@@ -227,14 +227,14 @@ func (l *location) hasClusterRepository(ctx context.Context) bool {
 
 // repositories returns all repositories at the location.
 func (l *location) repositories(ctx context.Context) ([]string, error) {
-	all, err := backupmanifest.Repositories(ctx, l.store)
+	all, err := backup.Repositories(ctx, l.store)
 	if err != nil {
 		return nil, err
 	}
 
 	names, err := l.store.Dirs(ctx, volumesDir)
 	for _, name := range names {
-		if isHex(backupmanifest.Original(name), nameLength) {
+		if isHex(backup.OriginalRepository(name), nameLength) {
 			all = append(all, path.Join(volumesDir, name))
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
 )
@@ -150,7 +150,7 @@ func historyOf(backups []*state.Backup) history {
 	for _, b := range backups {
 		for _, v := range b.Volumes {
 			if v.Snapshot != "" {
-				h[backupmanifest.Original(v.Repository)] = v
+				h[backup.OriginalRepository(v.Repository)] = v
 			}
 		}
 	}
@@ -159,7 +159,7 @@ func historyOf(backups []*state.Backup) history {
 
 // fallback returns the entry of a volume that could not be saved, which names its previous snapshot.
 func (h history) fallback(v state.BackupVolume, reason string) state.BackupVolume {
-	old := cmp.Or(h[backupmanifest.Original(v.Repository)], v)
+	old := cmp.Or(h[backup.OriginalRepository(v.Repository)], v)
 	old.Uploaded, old.Error, old.Unit = 0, shorten(reason), cmp.Or(v.Unit, old.Unit)
 	return old
 }
@@ -169,7 +169,7 @@ func (h history) awaited(snap *state.Snapshot, saved []state.BackupVolume) (all 
 	for repository, v := range h {
 		listed := func(s state.BackupVolume) bool {
 			supersedes := s.Key == v.Key && s.Type != api.VolumeTypeNamed && s.Snapshot != ""
-			return backupmanifest.Original(s.Repository) == repository || supersedes
+			return backup.OriginalRepository(s.Repository) == repository || supersedes
 		}
 		lost := snap.AwaitsData(v.Key) || h.awaitsNamed(snap, v)
 		if lost && !snap.OfDeletedNamespace(v) && !slices.ContainsFunc(saved, listed) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
@@ -27,9 +27,9 @@ func (r references) add(repository, snapshot string) {
 }
 
 func (r references) addBackup(b *state.Backup) {
-	r.add(backupmanifest.RepositoryOf(b), b.Snapshot)
+	r.add(backup.RepositoryOf(b), b.Snapshot)
 	for _, image := range b.Images {
-		r.add(backupmanifest.RepositoryOf(b), image.Snapshot)
+		r.add(backup.RepositoryOf(b), image.Snapshot)
 	}
 	for _, v := range b.Volumes {
 		r.add(v.Repository, v.Snapshot)
@@ -67,7 +67,7 @@ func referenced(snap *state.Snapshot) references {
 // syncBackups makes the list of backups match the manifests at the location. It fails if the newest backups may be
 // unreadable, because their data must not be pruned.
 func (s *Service) syncBackups(ctx context.Context, l *location) error {
-	all, err := backupmanifest.Repositories(ctx, l.store, s.cfg.Store.Snapshot().Backups()...)
+	all, err := backup.Repositories(ctx, l.store, s.cfg.Store.Snapshot().Backups()...)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (s *Service) syncRepository(ctx context.Context, l *location, repository st
 		// Another writer may have let the backups from before Since expire.
 		mayHaveExpired := settings.Paused || b.Time <= settings.Since
 		switch lost := checkPresent([]string{b.Snapshot}, stored); {
-		case lost == nil || backupmanifest.RepositoryOf(b) != repository:
+		case lost == nil || backup.RepositoryOf(b) != repository:
 		case !slices.Contains(listed, b.Snapshot): // the import has replaced its row
 		case mayHaveExpired && isRetried(importErr): // the next attempt needs it
 		case mayHaveExpired && !s.isDamaged(repository):
@@ -128,8 +128,8 @@ func isRetried(err error) bool {
 
 // importBackups records the manifests among the given snapshots. It reports damage only if nothing else has failed.
 func (s *Service) importBackups(ctx context.Context, l *location, r *restic.Repository, snapshots []string) error {
-	entries, failure := backupmanifest.List(ctx, r)
-	slices.SortStableFunc(entries, func(a, b backupmanifest.Entry) int { return cmp.Compare(a.Writer, b.Writer) })
+	entries, failure := backup.ListManifests(ctx, r)
+	slices.SortStableFunc(entries, func(a, b backup.ManifestEntry) int { return cmp.Compare(a.Writer, b.Writer) })
 
 	for _, e := range slices.Backward(entries) { // those without a writer come last, for isOfOldCopy
 		if !slices.Contains(snapshots, e.Snapshot) {
@@ -140,7 +140,7 @@ func (s *Service) importBackups(ctx context.Context, l *location, r *restic.Repo
 			break
 		}
 
-		m, err := backupmanifest.Read(ctx, r, e.Snapshot)
+		m, err := backup.ReadManifest(ctx, r, e.Snapshot)
 		if err == nil {
 			err = s.changeBackups(ctx, l, m.Row(l.settings.Writer))
 		}
@@ -167,7 +167,7 @@ func (s *Service) expire(ctx context.Context, l *location, prune bool) error {
 		if err := s.changeBackups(ctx, l, nil, b.ID); err != nil {
 			return err
 		}
-		manifest := path.Join(backupmanifest.RepositoryOf(b), "snapshots", b.Snapshot)
+		manifest := path.Join(backup.RepositoryOf(b), "snapshots", b.Snapshot)
 		if err := l.whileWriter().store.Remove(ctx, manifest); err != nil {
 			return err
 		}

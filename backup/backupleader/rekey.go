@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/state"
 )
@@ -50,7 +50,7 @@ func (s *Service) rekey(ctx context.Context, l *location) error {
 // changeKeys calls change for each of the cluster's repositories. A replaced one need not open.
 func (s *Service) changeKeys(ctx context.Context, l *location,
 	change func(*restic.Repository, context.Context) error) error {
-	all, err := backupmanifest.Repositories(ctx, l.store)
+	all, err := backup.Repositories(ctx, l.store)
 	if err != nil {
 		return err
 	}

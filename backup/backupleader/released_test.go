@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
@@ -20,7 +20,7 @@ import (
 //
 // testdata/bd5e0782.tar.gz has the location and the recovery code of a cluster of that release. It took two backups of
 // the directory volume ledger, whose file contained "first".
-func restoreReleased(t *testing.T) (*testCluster, *backupmanifest.Fetched) {
+func restoreReleased(t *testing.T) (*testCluster, *backup.Fetched) {
 	tier.Slow(t, "runs restic")
 	need.Program(t, "restic")
 	t.Parallel()
@@ -30,7 +30,7 @@ func restoreReleased(t *testing.T) (*testCluster, *backupmanifest.Fetched) {
 	code, err := os.ReadFile(filepath.Join(dir, "code"))
 	c.ok(err)
 	from := store.Config{Location: filepath.Join(dir, "location")}
-	released, err := backupmanifest.Fetch(ctx, from, string(code), time.Time{})
+	released, err := backup.Fetch(ctx, from, string(code), time.Time{})
 	c.ok(err)
 
 	c.restoreFrom(released)
@@ -51,7 +51,7 @@ func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
 	c.ok(c.perform(ctx, opVerify, c.verifyAll))
 	c.wantHealth()
 
-	continued, err := backupmanifest.Fetch(ctx, released.From, released.Code, time.Time{})
+	continued, err := backup.Fetch(ctx, released.From, released.Code, time.Time{})
 	c.ok(err)
 	old, next := released.Backup.Volumes[0], continued.Backup.Volumes[0]
 	c.wantContent(old, []byte("first"))
@@ -62,7 +62,7 @@ func TestReleasedLocationIsRestoredAndContinued(t *testing.T) {
 }
 
 // restoreFrom gives the cluster the state of a backup, and a volume ledger with new content.
-func (c *testCluster) restoreFrom(f *backupmanifest.Fetched) {
+func (c *testCluster) restoreFrom(f *backup.Fetched) {
 	settings := f.State.BackupSettings()
 	settings.Location, settings.Paused = f.From.Location, true
 	restored, err := f.State.WithBackups(settings, append(f.Earlier, f.Backup), f.Code)

@@ -3,7 +3,7 @@ package backupleader
 import (
 	"slices"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -39,7 +39,7 @@ func lastConsistent(all, expired []*state.Backup) map[string]bool {
 	for _, b := range slices.Backward(all) {
 		stays := !slices.Contains(expired, b)
 		for _, v := range b.Volumes {
-			switch volume := backupmanifest.Original(v.Repository); {
+			switch volume := backup.OriginalRepository(v.Repository); {
 			case found[volume]:
 			case v.Inconsistent != "":
 				wanted[volume] = wanted[volume] || stays

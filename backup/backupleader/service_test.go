@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/internal/testing/s3test"
@@ -42,7 +42,7 @@ func checkEncrypted(c *testCluster, content []byte) {
 	b, code := c.newest(), c.snap().RecoveryCode()
 	text, err := c.dump(clusterRepository, code, b.Snapshot, "manifest.json")
 	c.ok(err)
-	var m backupmanifest.Manifest
+	var m backup.Manifest
 	c.ok(json.Unmarshal(text, &m))
 
 	v := m.Backup.Volumes[0]

@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
@@ -59,7 +59,7 @@ func (s *Service) abandon() {
 func leave(s *state.BackupSettings, to string) {
 	switchDamage(s, to)
 	if s.Paused { // a restored cluster has the ID of the original's writer, and must not return as that writer
-		s.Writer = backupmanifest.Successor(s.Writer)
+		s.Writer = backup.Successor(s.Writer)
 	}
 	if s.Location != "" { // its backups are no longer listed, so the next location gets time for its first
 		s.Needed = nil
@@ -267,7 +267,7 @@ func (s *Service) reuse(ctx context.Context, l *location, next *state.BackupSett
 	}
 
 	if writer == "" { // nothing is known about the last writer
-		next.Writer = backupmanifest.SuccessorOfUnrelated(next.Writer)
+		next.Writer = backup.SuccessorOfUnrelated(next.Writer)
 		return l.takeOver(ctx, next)
 	}
 	next.Paused = writer != next.Writer

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/internal/testing/s3test"
 	"github.com/drover-io/drover/state"
@@ -91,7 +91,7 @@ func TestRestoredClusterRecoversAFullAndDamagedBucket(t *testing.T) {
 
 	c := newTestCluster(t, "prod")
 	c.s3 = original.s3
-	fetched, err := backupmanifest.Fetch(ctx, c.s3.Config, original.snap().RecoveryCode(), time.Time{})
+	fetched, err := backup.Fetch(ctx, c.s3.Config, original.snap().RecoveryCode(), time.Time{})
 	c.ok(err)
 	c.restoreFrom(fetched)
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/state"
 )
@@ -19,12 +19,12 @@ func nextWriter(snap *state.Snapshot, displaced store.Marker, now time.Time) str
 	mayBeRevoked := displaced.Writer == ""
 
 	switch {
-	case mayBeRevoked && mayHaveOldCopy, backupmanifest.FollowsUnrelated(settings.Writer, displaced.Writer):
-		return backupmanifest.SuccessorOfUnrelated(settings.Writer)
+	case mayBeRevoked && mayHaveOldCopy, backup.FollowsUnrelated(settings.Writer, displaced.Writer):
+		return backup.SuccessorOfUnrelated(settings.Writer)
 	case displaced.Writer != "" && !isFenced(snap, displaced, now):
-		return backupmanifest.SuccessorOfUnfenced(settings.Writer)
+		return backup.SuccessorOfUnfenced(settings.Writer)
 	case settings.Paused:
-		return backupmanifest.Successor(settings.Writer)
+		return backup.Successor(settings.Writer)
 	}
 	return settings.Writer // the original keeps its ID when it takes the location back
 }
@@ -38,13 +38,13 @@ func isFenced(snap *state.Snapshot, m store.Marker, now time.Time) bool {
 			outlastedPeriod = outlastedPeriod || snap.Elapsed(b.Time, now) >= unfencedPeriod
 		}
 	}
-	return (m.Fenced || atLevel6) && (outlastedPeriod || !backupmanifest.DisplacedUnfenced(m.Writer))
+	return (m.Fenced || atLevel6) && (outlastedPeriod || !backup.DisplacedUnfenced(m.Writer))
 }
 
 // followsUnfenced reports whether the cluster has recently taken over from a writer that may still be pruning.
 func followsUnfenced(snap *state.Snapshot, now time.Time) bool {
 	settings := snap.BackupSettings()
-	tookOver := !settings.Paused && backupmanifest.DisplacedUnfenced(settings.Writer)
+	tookOver := !settings.Paused && backup.DisplacedUnfenced(settings.Writer)
 	isNewLocation := len(snap.Backups()) == 0 && len(settings.Verification.Errors) == 0
 	return tookOver && !isNewLocation && snap.Elapsed(settings.Since, now).Abs() < unfencedPeriod
 }
@@ -54,7 +54,7 @@ func followsUnfenced(snap *state.Snapshot, now time.Time) bool {
 // A writer that is still planning its pruning has left no trace, so this applies to every repository that it may know,
 // even one that is already gone.
 func mayBePruned(snap *state.Snapshot, repository string, now time.Time) bool {
-	inherited := backupmanifest.Original(repository) == repository // such a writer ignores replacements
+	inherited := backup.OriginalRepository(repository) == repository // such a writer ignores replacements
 	return inherited && !wroteTo(snap, repository) && followsUnfenced(snap, now)
 }
 

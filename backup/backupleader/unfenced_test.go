@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/state"
@@ -73,7 +73,7 @@ func TestBackupSurvivesPruningThatHasLeftNoTraceYet(t *testing.T) {
 		c.ok(l.prune(t.Context(), repository, keep))
 	}
 
-	newest, err := backupmanifest.Fetch(t.Context(), released.From, released.Code, time.Time{})
+	newest, err := backup.Fetch(t.Context(), released.From, released.Code, time.Time{})
 	c.ok(err)
 	c.wantContent(newest.Backup.Volumes[0], []byte("second"))
 	c.wantContent(released.Backup.Volumes[0], []byte("first"))
@@ -120,7 +120,7 @@ func TestUpgradedOriginalIsFenced(t *testing.T) {
 	original, released := restoreReleased(t)
 	original.edit(func(s *state.BackupSettings) { s.Paused = false })
 	original.ok(original.tryBackup())
-	newest, err := backupmanifest.Fetch(t.Context(), released.From, released.Code, time.Time{})
+	newest, err := backup.Fetch(t.Context(), released.From, released.Code, time.Time{})
 	original.ok(err)
 
 	c := newTestCluster(t, "unused")
@@ -134,7 +134,7 @@ func TestUpgradedOriginalIsFenced(t *testing.T) {
 func TestTakingTheLocationBackAllowsForPruningByTheCopy(t *testing.T) {
 	for name, displaced := range map[string]store.Marker{
 		"released":         {Writer: "copy"},
-		"follows released": {Writer: backupmanifest.SuccessorOfUnfenced("copy"), Fenced: true},
+		"follows released": {Writer: backup.SuccessorOfUnfenced("copy"), Fenced: true},
 		"revoked":          {},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -225,7 +225,7 @@ func (c *testCluster) replaceByReleasedCopy(marker string) (copied state.Backup)
 	c.ok(err)
 
 	for _, b := range c.snap().Backups() {
-		c.ok(l.store.Remove(ctx, backupmanifest.RepositoryOf(b)+"/snapshots/"+b.Snapshot))
+		c.ok(l.store.Remove(ctx, backup.RepositoryOf(b)+"/snapshots/"+b.Snapshot))
 	}
 	c.ok(store.WriteMarker(ctx, l.store, store.Marker{ClusterID: l.clusterID, Writer: marker}))
 	return copied
@@ -240,9 +240,9 @@ func TestSoleBackupByReleasedCopyMustBeNamed(t *testing.T) {
 			copied := c.replaceByReleasedCopy(marker)
 			c.ok(c.Resume(t.Context()))
 
-			_, err := backupmanifest.Fetch(t.Context(), released.From, released.Code, time.Time{})
+			_, err := backup.Fetch(t.Context(), released.From, released.Code, time.Time{})
 			c.fails(err, "--at "+copied.ID)
-			_, err = backupmanifest.Fetch(t.Context(), released.From, released.Code, time.Unix(0, copied.Time))
+			_, err = backup.Fetch(t.Context(), released.From, released.Code, time.Unix(0, copied.Time))
 			c.ok(err)
 		})
 	}

@@ -3,7 +3,7 @@ package backupleader
 import (
 	"slices"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -14,7 +14,7 @@ func rowOf(snap *state.Snapshot, b *state.Backup) *state.Backup {
 	}
 
 	row := *b
-	row.Foreign = !backupmanifest.Inherits(snap.BackupSettings().Writer, b.Writer) || isOfOldCopy(snap, b)
+	row.Foreign = !backup.Inherits(snap.BackupSettings().Writer, b.Writer) || isOfOldCopy(snap, b)
 	return &row
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/rest"
 	"github.com/drover-io/drover/backup/restic"
 	"github.com/drover-io/drover/backup/store"
@@ -34,12 +34,12 @@ func backUpEmptyCluster(t *testing.T, to store.Store) string {
 	}
 
 	snap := cluster.Snapshot()
-	m := backupmanifest.Manifest{ClusterID: "c", Backup: state.Backup{ID: "1"}, RecoveryCode: snap.RecoveryCode()}
-	cfg := rest.Config{Store: to, Repository: backupmanifest.Repository, Mode: rest.Full}
+	m := backup.Manifest{ClusterID: "c", Backup: state.Backup{ID: "1"}, RecoveryCode: snap.RecoveryCode()}
+	cfg := rest.Config{Store: to, Repository: backup.ClusterRepository, Mode: rest.Full}
 	err := rest.Serve(t.Context(), cfg, func(ctx context.Context, url string) error {
 		r := &restic.Repository{URL: url, Password: m.RecoveryCode}
 		prepared := errors.Join(store.WriteMarker(ctx, to, store.Marker{ClusterID: "c", Writer: "w"}), r.Init(ctx))
-		_, err := backupmanifest.Write(ctx, r, m, snap.Backup)
+		_, err := backup.WriteManifest(ctx, r, m, snap.Backup)
 		return errors.Join(prepared, err)
 	})
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/condition"
@@ -104,7 +104,7 @@ func (o *observation) addEvents(snap *state.Snapshot, date int64) {
 		}
 	}
 
-	if at := imageupdate.LastAnnounced(snap); at != 0 && recent(snap.Date(at)) {
+	if at := images.LastAnnounced(snap); at != 0 && recent(snap.Date(at)) {
 		if p := newerImagesEvent(snap, at); p != nil {
 			add(p)
 		}
@@ -174,8 +174,8 @@ func rollbackEvent(snap *state.Snapshot, j *state.Job) *state.Problem {
 func newerImagesEvent(snap *state.Snapshot, at int64) *state.Problem {
 	var found []string
 	for j := range snap.Jobs() {
-		for _, n := range imageupdate.Newer(snap, j) {
-			if imageupdate.CheckOf(snap, n).Announced == at {
+		for _, n := range images.Newer(snap, j) {
+			if images.CheckOf(snap, n).Announced == at {
 				found = append(found, fmt.Sprintf("%s in job %s/%s", n.Image, n.Namespace, n.JobID))
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageshare"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/state"
@@ -52,15 +52,15 @@ func (r *Resolver) Newest(
 }
 
 // Check resolves the tags of pinned images again, and returns a result for each.
-func (r *Resolver) Check(ctx context.Context, uses []imageupdate.Use) (results []imageupdate.Result) {
-	var admitted []imageupdate.Use
+func (r *Resolver) Check(ctx context.Context, uses []images.Use) (results []images.CheckResult) {
+	var admitted []images.Use
 	refusals := map[*state.Job]error{}
 	for _, u := range uses {
 		if _, known := refusals[u.Job]; !known {
 			refusals[u.Job] = r.Snapshot.CheckNamespace(u.Job) // as in Pin
 		}
 		if err := refusals[u.Job]; err != nil {
-			results = append(results, imageupdate.Result{Use: u, Error: err.Error()})
+			results = append(results, images.CheckResult{Use: u, Error: err.Error()})
 		} else {
 			admitted = append(admitted, u)
 		}
@@ -70,7 +70,7 @@ func (r *Resolver) Check(ctx context.Context, uses []imageupdate.Use) (results [
 	limited.Query = stopAtRateLimit(r.Query)
 	queries, _ := limited.resolveAgain(ctx, admitted) // a panic is recorded, and leaves its query without an answer
 	for i, u := range admitted {
-		result := imageupdate.Result{Use: u, Newest: queries[i].newest(), CutOff: queries[i].cutOff}
+		result := images.CheckResult{Use: u, Newest: queries[i].newest(), CutOff: queries[i].cutOff}
 		if result.CutOff {
 			result.Error = "the time for the check ran out, because this or another registry does not respond"
 		} else if result.Newest == "" {
@@ -103,7 +103,7 @@ func stopAtRateLimit(send queryFunc) queryFunc {
 }
 
 // resolveAgain returns an answered query for the tag of each use. Equal queries are sent once.
-func (r *Resolver) resolveAgain(ctx context.Context, uses []imageupdate.Use) (answered []*query, _ error) {
+func (r *Resolver) resolveAgain(ctx context.Context, uses []images.Use) (answered []*query, _ error) {
 	queries := map[queryKey]*query{}
 	for _, u := range uses {
 		q, err := r.queryFor(u.Job, u.Group, u.Task, u.Image)
@@ -174,8 +174,8 @@ func OutdatedBuilds(snap *state.Snapshot, j *state.Job, selected api.JobPullRequ
 }
 
 // takingNewest returns the selected tasks that ask for the newest build, and whose digest the cluster has chosen.
-func (r *Resolver) takingNewest(j *state.Job, selected api.JobPullRequest) (uses []imageupdate.Use, warnings []string) {
-	for _, u := range imageupdate.Pinned(j) {
+func (r *Resolver) takingNewest(j *state.Job, selected api.JobPullRequest) (uses []images.Use, warnings []string) {
+	for _, u := range images.Pinned(j) {
 		if !takesNewest(selected, u.Group, u.Task) {
 			continue
 		}
@@ -184,7 +184,7 @@ func (r *Resolver) takingNewest(j *state.Job, selected api.JobPullRequest) (uses
 		case source == nil:
 			warnings = append(warnings, fmt.Sprintf("image %s keeps its digest %s, because the job was submitted "+
 				"with it, and without a job file", u.Image, state.ShortDigest(u.Digest)))
-		case !imageupdate.NamesDigest(source, u.Digest):
+		case !images.NamesDigest(source, u.Digest):
 			uses = append(uses, u)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageshare"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -50,7 +50,7 @@ func sameTemplate(stored, j *state.Job, g *state.TaskGroup) bool {
 	}
 
 	groupOnly := func(j *state.Job) *state.Job {
-		return imageupdate.WithoutDigests(&state.Job{Meta: j.Meta, TaskGroups: []state.TaskGroup{*j.Group(g.Name)}})
+		return images.WithoutDigests(&state.Job{Meta: j.Meta, TaskGroups: []state.TaskGroup{*j.Group(g.Name)}})
 	}
 	return state.SameWork(groupOnly(stored), groupOnly(j), g.Name)
 }

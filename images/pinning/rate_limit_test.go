@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/state"
@@ -38,7 +38,7 @@ func TestCheckStopsAtARateLimit(t *testing.T) {
 		},
 	}
 
-	for _, result := range r.Check(t.Context(), imageupdate.Pinned(c.Job)) {
+	for _, result := range r.Check(t.Context(), images.Pinned(c.Job)) {
 		if (result.Error == "") != strings.HasPrefix(result.Image, "other") {
 			t.Fatalf("image %s has the error %q", result.Image, result.Error)
 		}

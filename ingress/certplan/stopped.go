@@ -1,7 +1,7 @@
 package certplan
 
 import (
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state"
 )
 
@@ -10,7 +10,7 @@ import (
 func keepForStoppedJobs(
 	wanted map[string]state.CertificateWish, snap *state.Snapshot, table *state.NetTable, resolvers bool, date int64,
 ) {
-	for _, r := range inbound.MaintenanceRoutes(table) {
+	for _, r := range ingress.MaintenanceRoutes(table) {
 		for _, host := range requestedNames(&r.Route, resolvers) {
 			if _, known := wanted[host]; known || validCertificate(snap, host, date) == nil {
 				continue

@@ -15,7 +15,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/state"
 )
@@ -162,7 +162,7 @@ func basicAuth(a *state.RouteBasicAuth) (middleware, error) {
 				req.Header.Del("Authorization")
 			}
 			if a.HeaderField != "" {
-				inbound.DeleteHeader(req.Header, a.HeaderField)
+				ingress.DeleteHeader(req.Header, a.HeaderField)
 				req.Header.Set(a.HeaderField, name)
 			}
 			next.ServeHTTP(w, req)

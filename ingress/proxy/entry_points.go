@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/entrypoint"
 	"github.com/drover-io/drover/state/rule"
@@ -32,7 +32,7 @@ func Ports(t *state.NetTable) (tcp, udp []int) {
 			add(&t.Services[i].Routes[k])
 		}
 	}
-	stopped := inbound.MaintenanceRoutes(t)
+	stopped := ingress.MaintenanceRoutes(t)
 	for i := range stopped {
 		add(&stopped[i].Route)
 	}

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/rule"
 )
@@ -137,7 +137,7 @@ func (a *authenticator) newQuery(r *request, req *http.Request, body *spool) *ht
 // copyIdentity replaces the headers that the server may set, including those that it has omitted.
 func (a *authenticator) copyIdentity(req *http.Request, resp *http.Response) {
 	if a.pattern != nil {
-		inbound.DeleteMatchingHeaders(req.Header, a.pattern.MatchString)
+		ingress.DeleteMatchingHeaders(req.Header, a.pattern.MatchString)
 		for name, values := range endToEnd(resp.Header, nil) {
 			if a.pattern.MatchString(name) {
 				req.Header[name] = values
@@ -145,7 +145,7 @@ func (a *authenticator) copyIdentity(req *http.Request, resp *http.Response) {
 		}
 	}
 	for _, name := range a.ResponseHeaders {
-		inbound.DeleteHeader(req.Header, name)
+		ingress.DeleteHeader(req.Header, name)
 	}
 	for _, name := range a.ResponseHeaders {
 		if values := resp.Header.Values(name); len(values) > 0 {

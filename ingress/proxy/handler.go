@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
@@ -106,7 +106,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		writeStatus(w, http.StatusMethodNotAllowed, "the ingress is not a forward proxy")
 		return
 	}
-	if err := errs.First(checkRequest(req), inbound.NormalizeURL(req.URL)); err != nil {
+	if err := errs.First(checkRequest(req), ingress.NormalizeURL(req.URL)); err != nil {
 		writeStatus(w, http.StatusBadRequest, err.Error())
 		return
 	}
@@ -114,7 +114,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	at, viaTrustedProxy := l.arrivalOf(req)
-	inbound.CleanHeaders(req.Header, viaTrustedProxy)
+	ingress.CleanHeaders(req.Header, viaTrustedProxy)
 	table := l.proxy.table.Load()
 	matched, redirect := table.find(at, req)
 	if redirect != nil {

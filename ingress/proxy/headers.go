@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/rule"
 )
@@ -34,7 +34,7 @@ func headers(h *state.RouteHeaders, stsNeedsTLS bool) (middleware, error) {
 		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 			r, origin := requestOf(w), req.Header.Get("Origin")
 			for name := range h.Request {
-				inbound.DeleteHeader(req.Header, name)
+				ingress.DeleteHeader(req.Header, name)
 			}
 			setHeaders(req.Header, h.Request)
 			if len(h.Request) > 0 {
@@ -81,7 +81,7 @@ func setHeaders(h http.Header, values map[string]string) {
 func allowHosts(a *state.RouteAllowHosts) middleware {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			if !inbound.HostAllowed(a, req) {
+			if !ingress.HostAllowed(a, req) {
 				writeStatus(w, http.StatusInternalServerError, "the route does not allow this host") // as in Traefik
 				return
 			}

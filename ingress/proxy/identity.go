@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/rule"
 )
@@ -68,10 +68,10 @@ func (id identity) except(r *state.Route) identity {
 
 func (id identity) remove(h http.Header) {
 	for _, name := range id.names {
-		inbound.DeleteHeader(h, name)
+		ingress.DeleteHeader(h, name)
 	}
 	for _, pattern := range id.patterns {
-		inbound.DeleteMatchingHeaders(h, func(name string) bool {
+		ingress.DeleteMatchingHeaders(h, func(name string) bool {
 			return !isCredential(name) && pattern.MatchString(name)
 		})
 	}

@@ -4,7 +4,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state/entrypoint"
 )
 
@@ -25,7 +25,7 @@ func (t *table) isStopped(at arrival, req *http.Request, matched *route) bool {
 	}
 
 	var buf [4]*entrypoint.Listener
-	a := inbound.Arrival{Accepting: t.accepting(buf[:0], at), Protocol: schemeOf(at.secure),
+	a := ingress.Arrival{Accepting: t.accepting(buf[:0], at), Protocol: schemeOf(at.secure),
 		Owners: t.source.Owners}
 	if matched != nil {
 		a.Running = &matched.Route

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -23,7 +23,7 @@ func (p *Proxy) chain(r *route, identity identity) http.Handler {
 		requestOf(w).forward(w, req)
 	})
 	identity = identity.except(&r.Route)
-	guard, err := inbound.NewGuard(&r.Route)
+	guard, err := ingress.NewGuard(&r.Route)
 	for i := len(r.Middlewares) - 1; i >= 0 && err == nil; i-- {
 		var m middleware
 		if m, err = newMiddleware(&r.Middlewares[i]); err == nil {
@@ -100,7 +100,7 @@ func newOtherMiddleware(m *state.Middleware) (middleware, error) {
 
 // rewritePath returns a middleware that changes the path, and reports the change to the service in a header.
 func rewritePath(m *state.Middleware) (middleware, error) {
-	rewrite, err := inbound.NewRewrite(m)
+	rewrite, err := ingress.NewRewrite(m)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func rewritePath(m *state.Middleware) (middleware, error) {
 				writeStatus(w, http.StatusBadRequest, err.Error())
 				return
 			}
-			inbound.SetPath(req.URL, path)
+			ingress.SetPath(req.URL, path)
 			if header != "" {
 				req.Header.Set(rewrite.Header, header)
 			}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/entrypoint"
 	"github.com/drover-io/drover/state/rule"
@@ -23,7 +23,7 @@ type table struct {
 	services  map[state.ServiceKey]*service
 	routers   map[string]entryRoutes // by entry point
 	shared    sharedRoutes
-	stopped   *inbound.MaintenanceRouter // nil if no stopped job has routes
+	stopped   *ingress.MaintenanceRouter // nil if no stopped job has routes
 	listeners entrypoint.Listeners
 	policies  map[string]*tlsPolicy // the TLS options of all routes, by name
 	invalid   error                 // the result of checkRules
@@ -80,7 +80,7 @@ func (p *Proxy) Set(t *state.NetTable) error {
 		p.metrics.retain(built)
 	}
 	if prev.source == nil || prev.source.Owners != t.Owners {
-		next.stopped = inbound.NewMaintenanceRouter(inbound.MaintenanceRoutes(t))
+		next.stopped = ingress.NewMaintenanceRouter(ingress.MaintenanceRoutes(t))
 	}
 	p.transports.unroutable.Store(t.Unroutable)
 	p.source.Store(t)

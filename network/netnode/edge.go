@@ -20,7 +20,7 @@ import (
 
 	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/config"
-	"github.com/drover-io/drover/ingress/inbound"
+	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/network/edge"
@@ -190,7 +190,7 @@ func (e *Edge) update(v edge.View) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	assigned := e.pods.runner.Assigned()
-	v.Unused = len(assigned) == 0 && len(v.Table.Services) == 0 && len(inbound.MaintenanceRoutes(v.Table)) == 0
+	v.Unused = len(assigned) == 0 && len(v.Table.Services) == 0 && len(ingress.MaintenanceRoutes(v.Table)) == 0
 	freed := map[string]bool{}
 	for _, a := range assigned {
 		if e.freed[a.ID] {

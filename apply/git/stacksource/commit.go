@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/apply/jobchange"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -67,6 +67,6 @@ func MatchingCommit(snap *state.Snapshot, namespace string, jobs []state.StackJo
 
 // specifiesSame reports whether two versions of a job differ only in what the cluster adds to its file.
 func specifiesSame(a, b *state.Job) bool {
-	written := func(j *state.Job) *state.Job { return jobchange.WithoutConfinement(imageupdate.WithoutDigests(j)) }
+	written := func(j *state.Job) *state.Job { return jobchange.WithoutConfinement(images.WithoutDigests(j)) }
 	return written(a).SpecEqual(written(b))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/images/imageupdate"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/verdict"
@@ -73,7 +73,7 @@ func checkDefaultRevert(ctx context.Context, c *api.Client, stack *api.StackView
 		}
 		for _, v := range history.Versions {
 			recommended := data && v.Rollout.Failed() && !v.Rollout.Undone
-			if v.Version == member.Version && v.SubmittedBy == imageupdate.Actor && !recommended {
+			if v.Version == member.Version && v.SubmittedBy == images.UpdateActor && !recommended {
 				return fmt.Errorf("cannot choose a version of stack %q: version %d is an automatic update (%s)\n"+
 					"  To undo only that update, pass --to %d. An earlier version undoes it too; list them with %s",
 					stack.Name, newest.Version, cli.OneLine(newest.Reason), previous.Version,

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/backup/store"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/textfile"
@@ -52,7 +52,7 @@ func (f *restoreFlags) membership(a *cli.App, cmd *cobra.Command) (*agent.Member
 
 	from, err := locationConfig(a, f.from)
 	if err == nil {
-		m.Backup, err = backupmanifest.Fetch(cmd.Context(), from, m.RecoveryCode, f.at.Time)
+		m.Backup, err = backup.Fetch(cmd.Context(), from, m.RecoveryCode, f.at.Time)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--restore: %w", err)
@@ -133,7 +133,7 @@ func describeRestore(w io.Writer, b *state.Backup, lostNodes bool) {
 }
 
 // describeAccess says up to when the restore knows of revocations.
-func describeAccess(w io.Writer, f *backupmanifest.Fetched) {
+func describeAccess(w io.Writer, f *backup.Fetched) {
 	for _, err := range f.Skipped {
 		fmt.Fprintf(w, "Warning: %s\n", err)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/backup/backupmanifest"
+	"github.com/drover-io/drover/backup"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
@@ -52,7 +52,7 @@ func TestRestoreWarnsOfRevokedTokens(t *testing.T) {
 		&cli.App{Out: &fromFile}, &cobra.Command{}); err != nil {
 		t.Fatal(err)
 	}
-	describeAccess(&fromBackup, &backupmanifest.Fetched{Backup: &state.Backup{Time: 1e9}, AccessAsOf: 60e9})
+	describeAccess(&fromBackup, &backup.Fetched{Backup: &state.Backup{Time: 1e9}, AccessAsOf: 60e9})
 	for _, got := range []string{fromFile.String(), fromBackup.String()} {
 		if !strings.Contains(got, "revoked since the backup of 1970-01-01T00:01:00Z are valid again") ||
 			!strings.Contains(got, "drover sso list") {

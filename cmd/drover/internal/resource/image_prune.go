@@ -10,7 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/images/imageprune"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,7 +30,7 @@ recent imports, which another pipeline may be about to deploy.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the images without removing them")
-	cmd.Flags().DurationVar(&minAge, "min-age", imageprune.MinAge, "keep the images that were imported more recently")
+	cmd.Flags().DurationVar(&minAge, "min-age", images.MinPruneAge, "keep the images that were imported more recently")
 	return cmd
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/images/imageprune"
+	"github.com/drover-io/drover/images"
 )
 
 // uploader sends one archive.
@@ -125,9 +125,9 @@ func (u *uploader) makeRoom(ctx context.Context, archive *imageimport.Archive) b
 		switch _, err := u.c.RemoveImage(ctx, img.Digest, false, api.WriteOptions{}); {
 		case err == nil:
 			fmt.Fprintf(u.a.Err, "Removed the old build %s to stay within the namespace's limit.\n",
-				imageprune.Label(img))
+				images.Label(img))
 		case !cli.IsNotFound(err):
-			fmt.Fprintf(u.a.Err, "Warning: the old build %s was not removed: %v\n", imageprune.Label(img), err)
+			fmt.Fprintf(u.a.Err, "Warning: the old build %s was not removed: %v\n", images.Label(img), err)
 		}
 	}
 	return len(old) > 0

@@ -1,0 +1,2 @@
+// Package nodes marks nodes as disconnected or down. See docs/internals/failure-detection.md.
+package nodes

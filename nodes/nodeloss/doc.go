@@ -1,2 +1,0 @@
-// Package nodeloss marks nodes as disconnected or down. See docs/internals/failure-detection.md.
-package nodeloss
