@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/pinned"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/pinned"
 )
 
 // userListener accepts API connections over HTTPS. It also accepts plain HTTP from the local host, and from anywhere if

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/internal/pinned"
+	"github.com/drover-io/drover/api/pinned"
 )
 
 // Config holds the agent address and the credentials of a Client.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apiserver/internal/listing"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -40,13 +40,13 @@ func policyView(p *state.ACLPolicy) api.ACLPolicyView {
 
 func isBuiltIn(name string) bool {
 	return api.PolicyScope(name) != "" ||
-		slices.ContainsFunc(acl.BuiltIn(), func(p *state.ACLPolicy) bool { return p.Name == name })
+		slices.ContainsFunc(auth.BuiltInPolicies(), func(p *state.ACLPolicy) bool { return p.Name == name })
 }
 
 func listPolicies(c *call, snap *state.Snapshot) ([]api.ACLPolicyView, error) {
 	rows := slices.Collect(snap.ACLPolicies())
-	for _, p := range acl.BuiltIn() {
-		if snap.ACLPolicy(p.Name) == nil && acl.Policy(snap, p.Name) != nil {
+	for _, p := range auth.BuiltInPolicies() {
+		if snap.ACLPolicy(p.Name) == nil && auth.Policy(snap, p.Name) != nil {
 			rows = append(rows, p)
 		}
 	}
@@ -56,9 +56,9 @@ func listPolicies(c *call, snap *state.Snapshot) ([]api.ACLPolicyView, error) {
 }
 
 func readPolicy(c *call, snap *state.Snapshot) (*api.ACLPolicyView, error) {
-	p := acl.Policy(snap, c.id())
-	if p == nil && c.id() == acl.PolicyCatalog {
-		p = acl.DefaultCatalogPolicy()
+	p := auth.Policy(snap, c.id())
+	if p == nil && c.id() == auth.PolicyCatalog {
+		p = auth.DefaultCatalogPolicy()
 	}
 	if p == nil {
 		return nil, errPolicyNotFound(snap, c.id())
@@ -101,10 +101,10 @@ func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
 		return api.NewError(api.CodeNotFound, "create it with `drover namespace apply`",
 			"namespace %.100q not found", namespace)
 	} else if namespace != "" {
-		return api.NewError(api.CodeNotFound, strings.Join(acl.Scopable(), ", ")+" can be limited to a namespace",
+		return api.NewError(api.CodeNotFound, strings.Join(auth.ScopablePolicies(), ", ")+" can be limited to a namespace",
 			"policy %.100q not found", name)
 	}
-	if name == acl.PolicyCatalog {
+	if name == auth.PolicyCatalog {
 		return api.NewError(api.CodeNotFound, "store it with `drover acl policy apply` first",
 			"policy %s is not stored; its default applies only to the Consul catalog", name)
 	}
@@ -112,7 +112,7 @@ func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
 	for p := range snap.ACLPolicies() {
 		names = append(names, p.Name)
 	}
-	for _, p := range acl.BuiltIn() {
+	for _, p := range auth.BuiltInPolicies() {
 		names = append(names, p.Name)
 	}
 	next := cmp.Or(listing.DidYouMean(wording.Nearest(name, names)),
@@ -124,7 +124,7 @@ func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
 // intended.
 func checkPoliciesExist(snap *state.Snapshot, names []string) error {
 	for _, name := range names {
-		if acl.Policy(snap, name) == nil {
+		if auth.Policy(snap, name) == nil {
 			e := errPolicyNotFound(snap, name)
 			e.Code = api.CodeInvalid
 			return e
@@ -202,13 +202,13 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 	if err := checkPolicyName(c.s.b.State.Snapshot(), p.Name); err != nil {
 		return nil, err
 	}
-	if err := acl.Check(p); err != nil {
+	if err := auth.CheckPolicy(p); err != nil {
 		return nil, err
 	}
 	p.ExplicitNodeExec, p.WrittenAtLevel = false, 0 // determined by the feature level
 	p.Semantics = semanticsOf(c.s.b.State.Snapshot(), p)
-	if p.Name == acl.PolicyCatalog && p.Rules == "" && c.s.b.FormatPolicy != nil {
-		p.Rules = cmp.Or(c.s.b.FormatPolicy(p), "\n") // see acl.CatalogNamespaces
+	if p.Name == auth.PolicyCatalog && p.Rules == "" && c.s.b.FormatPolicy != nil {
+		p.Rules = cmp.Or(c.s.b.FormatPolicy(p), "\n") // see auth.CatalogNamespaces
 	}
 	return c.commit(state.PutACLPolicy{RequestID: c.requestID, Policy: p, Time: c.s.b.Now()})
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/state"
 )
 
@@ -24,7 +24,7 @@ func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {
 		RenewalPeriod: t.Period, Global: t.Global,
 	}
 	for _, name := range t.Policies {
-		if acl.Policy(snap, name) == nil {
+		if auth.Policy(snap, name) == nil {
 			v.DeletedPolicies = append(v.DeletedPolicies, name)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/internal/netguard"
+	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state"
 )
 

@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/auth/identity"
 	"github.com/drover-io/drover/state"
 )
 
 // grant holds the caller's permissions according to this server's state.
 type grant struct {
-	*acl.Rights
+	*auth.Rights
 	token        *state.ACLToken // nil without a valid token
 	node         string          // node whose own resources the caller may also access; "" for none
 	open         bool            // the cluster has no access control
@@ -37,16 +37,16 @@ func (s *Server) grantOf(snap *state.Snapshot, caller Caller) grant {
 	case identity.IsToken(caller.Token):
 		return s.workloadGrant(snap, caller.Token)
 	case !s.b.Secure() && snap.ACLPolicy(state.PolicyAnonymous) == nil:
-		return grant{Rights: acl.Everything(), open: true}
+		return grant{Rights: auth.AllRights(), open: true}
 	case caller.Speaker != "" && s.isServerNode(snap, caller.Speaker):
-		return grant{Rights: acl.Everything()}
+		return grant{Rights: auth.AllRights()}
 	case caller.Token == "":
 		return grant{Rights: s.aclCache.Anonymous(snap), node: caller.Speaker}
 	}
 	t := snap.EffectiveToken(snap.ACLToken(HashSecret(caller.Token)), s.clusterTime(snap))
 	switch {
 	case t == nil || t.Type == state.TokenOneTime:
-		return grant{Rights: &acl.Rights{}, invalidToken: true}
+		return grant{Rights: &auth.Rights{}, invalidToken: true}
 	case t.Owner != nil && t.Owner.NodeID != "":
 		root := s.grantOf(snap, Caller{Speaker: t.Owner.NodeID})
 		root.token = t
@@ -85,7 +85,7 @@ func (s *Server) clusterTime(snap *state.Snapshot) int64 {
 // servers decide, and the leader's decision is final because followers may be behind.
 func (s *Server) authorize(c *call, t target, last attempt, try int) (target, error) {
 	toServer := !t.local && !t.final && t.err == nil // the receiving server authorizes it
-	c.grant = grant{Rights: acl.Everything()}
+	c.grant = grant{Rights: auth.AllRights()}
 	switch {
 	case c.rt.Capability.OfAgents(), c.caller.Allowed:
 		return t, nil
@@ -114,7 +114,7 @@ func (s *Server) authorizeOnServer(c *call, t target, last attempt, try int) (ta
 	snap := s.b.State.Snapshot()
 	c.grant = s.grantOf(snap, c.caller)
 	if addr := s.substitute(c, &c.grant); addr != "" {
-		c.grant = grant{Rights: acl.Everything()} // the leader authorizes the request and filters the response
+		c.grant = grant{Rights: auth.AllRights()} // the leader authorizes the request and filters the response
 		return target{addr: addr}, nil
 	}
 
@@ -310,7 +310,7 @@ func (c *call) permissionDenied(need api.Capability, namespace string) *api.Erro
 	}
 	if t := c.grant.token; t != nil && len(t.Policies) == 1 && api.PolicyScope(t.Policies[0]) != "" {
 		next += ", which is limited to that namespace; ask an operator"
-	} else if have := acl.With(need); len(have) > 0 {
+	} else if have := auth.PoliciesWith(need); len(have) > 0 {
 		next += "; policies that grant it: " + strings.Join(have, ", ")
 	}
 	return api.NewError(api.CodeForbidden, next, "permission denied: %s %s requires %s%s", c.rt.Method, c.rt.Path, need,

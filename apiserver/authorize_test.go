@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/state"
 )
 
@@ -43,7 +43,7 @@ func (h *testCluster) newCall(at string, caller Caller, request string) *call {
 func (h *testCluster) callWith(request string, policies ...*state.ACLPolicy) *call {
 	h.t.Helper()
 	c := h.newCall("s1", Caller{}, request)
-	c.grant = grant{Rights: acl.Of(policies...)}
+	c.grant = grant{Rights: auth.RightsOf(policies...)}
 	return c
 }
 
@@ -250,7 +250,7 @@ func TestRevocationCancelsBlockingQueries(t *testing.T) {
 
 func TestOperatorCannotChangeACLs(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
-		c := h.callWith("operator.snapshot.restore", acl.Policy(h.current(), "operator"))
+		c := h.callWith("operator.snapshot.restore", auth.Policy(h.current(), "operator"))
 		c.r.ContentLength = 1
 		c.r.Header.Set(api.HeaderRecovery, "code")
 		wantAllowed(t, "a restore with tokens", restoreSnapshot(c), false)

@@ -10,10 +10,9 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // This file enforces api.CapDeployContainers. A job is privileged if its submitter could take over a node or gain
@@ -117,7 +116,7 @@ func (c *call) refusePrivileged(subject string, uses []string) error {
 func unprivilegedPorts(nodes iter.Seq[*state.Node]) (ranges state.PortRanges) {
 	excluded := map[int]bool{8500: true, 8600: true, math.MaxUint16 + 1: true}
 	for n := range nodes {
-		for text := range strings.SplitSeq(n.Attributes[nodeattr.CatalogPorts], ",") {
+		for text := range strings.SplitSeq(n.Attributes[state.AttrCatalogPorts], ",") {
 			if port, err := strconv.ParseUint(text, 10, 16); err == nil {
 				excluded[int(port)] = true
 			}
@@ -168,7 +167,7 @@ func (c *call) taskPrivileges(snap *state.Snapshot, job *state.Job, g *state.Tas
 	}
 
 	task := state.JobACL{Namespace: job.Namespace, JobID: job.IdentityID(), Group: g.Name, Task: t.Name}
-	for p := range acl.WorkloadPolicies(snap, task) {
+	for p := range auth.WorkloadPolicies(snap, task) {
 		if !c.grant.Includes(p) {
 			uses = append(uses, fmt.Sprintf("the permissions of policy %q, which is attached to it", p.Name))
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/state"
 )
 
@@ -257,13 +257,13 @@ func TestEventTopics(t *testing.T) {
 				t.Errorf("%q: next is %q, want %q", query, e.Next, hint)
 			}
 		}
-		readers := new(acl.Book).Of(h.agents["s1"].store.Snapshot(), &state.ACLToken{Policies: []string{"deployer"}})
+		readers := new(auth.RightsCache).Of(h.agents["s1"].store.Snapshot(), &state.ACLToken{Policies: []string{"deployer"}})
 		f, err := newEventFilter(grant{Rights: readers}, "default", nil)
 		if err != nil || f.matches(&state.Event{Topic: state.TopicCluster}) ||
 			!f.matches(&state.Event{Topic: state.TopicJob, Namespace: "default"}) {
 			t.Errorf("a caller without access to cluster events: %v", err)
 		}
-		_, err = newEventFilter(grant{Rights: &acl.Rights{}}, "default", []string{"Node"})
+		_, err = newEventFilter(grant{Rights: &auth.Rights{}}, "default", []string{"Node"})
 		wantCode(t, err, api.CodeForbidden)
 	})
 }

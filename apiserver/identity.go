@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/auth/identity"
 	"github.com/drover-io/drover/state"
 )
@@ -127,7 +127,7 @@ func (c *call) rotateKeys(requestID string) error {
 func (s *Server) workloadGrant(snap *state.Snapshot, token string) grant {
 	w, err := s.signing.Authenticate(snap, token, s.date())
 	if err != nil {
-		return grant{Rights: &acl.Rights{}, invalidToken: true, identityErr: err}
+		return grant{Rights: &auth.Rights{}, invalidToken: true, identityErr: err}
 	}
 	return grant{Rights: s.aclCache.Workload(snap, w.Selector()), workload: w}
 }
@@ -139,7 +139,7 @@ func workloadView(snap *state.Snapshot, w *identity.Workload) api.ACLTokenView {
 	if w.Expiry != nil {
 		v.ExpirationTime = new(w.Expiry.Time().UTC())
 	}
-	for p := range acl.WorkloadPolicies(snap, w.Selector()) {
+	for p := range auth.WorkloadPolicies(snap, w.Selector()) {
 		v.Policies = append(v.Policies, p.Name)
 	}
 	return v

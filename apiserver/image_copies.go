@@ -5,7 +5,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageshare"
-	"github.com/drover-io/drover/internal/netguard"
+	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state"
 )
 

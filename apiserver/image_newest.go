@@ -10,7 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageshare"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/images/pinning"
 	"github.com/drover-io/drover/state"
@@ -24,7 +24,7 @@ type imageRefreshUser interface {
 
 // ownCall returns the call for the leader's queries outside a request. Only a job's namespace restricts it.
 func (s *Server) ownCall(ctx context.Context) *call {
-	return &call{s: s, ctx: ctx, grant: grant{Rights: acl.Of()}}
+	return &call{s: s, ctx: ctx, grant: grant{Rights: auth.RightsOf()}}
 }
 
 func pullJob(c *call, req *api.JobPullRequest) (out *api.JobRegisterResponse, err error) {

@@ -11,10 +11,10 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/images/pinning"
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/jobspecs/templates"
+	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,7 +7,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/network/hostports"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // PortOwner is an Owner whose ingress leaves ports to the other programs on its machine.
@@ -65,7 +64,7 @@ func foreignPorts(snap *state.Snapshot, j *state.Job) (found []api.ForeignPort) 
 // foreignPortsOf returns the ports that a node's ingress leaves to other programs, and those that the node does not
 // redirect because a program is listening.
 func foreignPortsOf(n *state.Node) []string {
-	list := n.Attributes[nodeattr.ForeignPorts] + "," + n.Attributes[state.AttrBusyPorts]
+	list := n.Attributes[state.AttrForeignPorts] + "," + n.Attributes[state.AttrBusyPorts]
 	ports := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 	slices.Sort(ports)
 	return slices.Compact(ports)

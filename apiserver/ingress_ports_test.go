@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // IngressPorts returns the fixtures of the routes that hand ports over.
@@ -36,7 +35,7 @@ func TestForeignPortsOfAJob(t *testing.T) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		for id, ports := range map[string]string{"n1": "80/tcp,443/tcp,8080/tcp", "n2": "80/tcp"} {
 			n := testNode(id)
-			n.Attributes = map[string]string{nodeattr.ForeignPorts: ports}
+			n.Attributes = map[string]string{state.AttrForeignPorts: ports}
 			h.must(state.RegisterNode{Node: n})
 		}
 

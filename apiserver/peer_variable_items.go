@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/state/varref"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // awaitedItems returns the items that a task's secret blocks name in env and that a variable lacks, if the job has had
@@ -94,7 +94,7 @@ func updatesAllocThatRan(snap *state.Snapshot, j *state.Job, a *state.Alloc) boo
 
 		// A preparation must not succeed only because the old version is on its way to another node.
 		awaitsPreparation := old.ID == a.PreviousAllocation && snap.Alloc(a.ID) == nil
-		ran := old.JobVersion < a.JobVersion && (awaitsPreparation || jobcondition.MainStarted(snap, old))
+		ran := old.JobVersion < a.JobVersion && (awaitsPreparation || status.MainStarted(snap, old))
 		if ran && snap.Live(old) && !old.MustMigrate() {
 			return true
 		}

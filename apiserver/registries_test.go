@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apiserver/internal/overload"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/auth/identity"
 	"github.com/drover-io/drover/images/pinning"
 	"github.com/drover-io/drover/internal/keylock"
@@ -73,7 +73,7 @@ type Server struct {
 	imageChecks          sync.Mutex // held while rows of state.ImageCheck are read and rewritten
 	hops                 hops       // requests that are waiting on the leader
 	watching             atomic.Bool
-	aclCache             acl.Book
+	aclCache             auth.RightsCache
 	clock                followerClock
 	revocable            revocableRequests // long-running requests that may lose their permissions
 	shutdownCtx          context.Context   // canceled when the server stops

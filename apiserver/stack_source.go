@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/git/gitfetch"
 	"github.com/drover-io/drover/apply/git/stacksource"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -186,7 +186,7 @@ func checkDelegation(snap *state.Snapshot, policy, namespace string) error {
 	if err := checkPoliciesExist(snap, []string{policy}); err != nil {
 		return err
 	}
-	if !acl.Of(acl.Policy(snap, policy)).Allows(api.CapSubmitJob, namespace) {
+	if !auth.RightsOf(auth.Policy(snap, policy)).Allows(api.CapSubmitJob, namespace) {
 		return api.NewError(api.CodeInvalid, "choose another --policy or --namespace",
 			"policy %s cannot submit jobs in namespace %.200s", policy, namespace)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/git/stacksource"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
@@ -76,12 +76,12 @@ func (s *Server) serveSource(ctx context.Context, l net.Listener, access *stacks
 // sourceGrant returns the permissions of a run: those that its policy has now, even in an open cluster.
 func sourceGrant(snap *state.Snapshot, access *stacksource.Access) grant {
 	if src := access.Source(snap); src != nil {
-		if policy := acl.Policy(snap, src.Settings.Policy); policy != nil {
+		if policy := auth.Policy(snap, src.Settings.Policy); policy != nil {
 			name := access.Actor() + " with " + src.Settings.Policy + " (set by `drover stack follow --policy`)"
-			return grant{Rights: acl.Of(policy), run: name}
+			return grant{Rights: auth.RightsOf(policy), run: name}
 		}
 	}
-	return grant{Rights: &acl.Rights{}, invalidToken: true}
+	return grant{Rights: &auth.Rights{}, invalidToken: true}
 }
 
 // sourceApply returns the run that sends a command, or nil if the caller is not a run.

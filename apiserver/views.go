@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/failfast"
-	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // Summarize counts the allocations of a job by task group.
@@ -55,7 +55,7 @@ func Summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 // summaryWithCondition is like Summarize, but also derives the job's condition.
 func summaryWithCondition(snap *state.Snapshot, j *state.Job) api.JobSummary {
 	s := Summarize(snap, j)
-	s.Condition = jobcondition.Of(snap, j)
+	s.Condition = status.OfJob(snap, j)
 	return s
 }
 

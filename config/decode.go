@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/json"
 )

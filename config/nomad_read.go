@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/hcl/hcl/token"
 	"github.com/zclconf/go-cty/cty"
 
-	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 )
 
 // nomadSetting is one value in a Nomad agent's configuration.

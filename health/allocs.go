@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 const (
@@ -95,7 +95,7 @@ func (c *classifier) starting(a *state.Alloc) bool {
 	}
 	restarting := false
 	for _, t := range a.TaskStates.Map() {
-		h := jobcondition.HistoryOf(&t)
+		h := status.HistoryOf(&t)
 		if h.Failed || h.Rebooted || t.Failed {
 			return false
 		}
@@ -143,7 +143,7 @@ func (c *classifier) inCrashLoop(a *state.Alloc) bool {
 		return false
 	}
 	for _, t := range a.TaskStates.Map() {
-		h := jobcondition.HistoryOf(&t)
+		h := status.HistoryOf(&t)
 		if !h.Failed || h.LastRun > longRun || h.LastRun > shortRun && t.Restarts < 2 {
 			continue
 		}
@@ -165,7 +165,7 @@ func (c *classifier) continuesCrashLoop(a *state.Alloc) bool {
 		return false
 	}
 	for _, t := range prev.TaskStates.Map() {
-		h := jobcondition.HistoryOf(&t)
+		h := status.HistoryOf(&t)
 		if t.Crash != nil && h.LastRun <= longRun && c.within(a.CreateTime, crashHold(h.LastRun)) {
 			return true
 		}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // checkBefore reports a deployment whose before_deploy command is overdue to start.
@@ -33,7 +33,7 @@ func (o *overview) checkBefore(j *state.Job) {
 
 // awaitsItsTurn reports whether only other parts of its job keep a group from starting.
 func (o *overview) awaitsItsTurn(j *state.Job, g *state.TaskGroup) bool {
-	return awaitsOwnGroups(j, g) || jobcondition.StartsAfterBefore(o.snap, j, g.Name)
+	return awaitsOwnGroups(j, g) || status.StartsAfterBefore(o.snap, j, g.Name)
 }
 
 // explainBefore adjusts the problem of a deployment that has failed at its before_deploy command.
@@ -44,7 +44,7 @@ func (o *overview) explainBefore(j *state.Job, p *state.Problem) {
 
 	p.Cause = ""
 	run := o.snap.Job(j.Namespace, j.Rollout.Before.JobID)
-	if run != nil && jobcondition.OneOffAlloc(o.snap, run) != nil {
+	if run != nil && status.OneOffAlloc(o.snap, run) != nil {
 		p.Suggestions = []state.Suggested{{Text: "Read its output", Command: jobCommand("logs --all", run)}}
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func TestCertificateFileWarnings(t *testing.T) {
@@ -30,8 +29,8 @@ func TestCertificateFileWarnings(t *testing.T) {
 	}
 	file := func(name string, validFor time.Duration) st.Change {
 		return func(c *st.Cluster) {
-			names := nodeattr.CertificateSet{name: time.Unix(0, c.Now).Add(validFor).Unix()}
-			c.Node("a").Attributes = map[string]string{nodeattr.Certificates: names.Encode()}
+			names := state.CertificateSet{name: time.Unix(0, c.Now).Add(validFor).Unix()}
+			c.Node("a").Attributes = map[string]string{state.AttrCertificates: names.Encode()}
 		}
 	}
 	many := func(c *st.Cluster) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 	"github.com/drover-io/drover/status/order"
 )
 
@@ -121,7 +120,7 @@ func (o *overview) checkDNS(n *state.Node) {
 func (o *overview) checkCatalog() {
 	var nodes []*state.Node
 	for n := range o.snap.Nodes() {
-		if n.Attributes[nodeattr.CatalogFault] != "" && n.Status != state.NodeStatusDown {
+		if n.Attributes[state.AttrCatalogFault] != "" && n.Status != state.NodeStatusDown {
 			nodes = append(nodes, n)
 		}
 	}
@@ -132,7 +131,7 @@ func (o *overview) checkCatalog() {
 	p := state.Problem{
 		Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "Consul catalog is not fully available",
 		Condition: state.ConditionCatalogFailing,
-		Why: wording.Sentence(n.Attributes[nodeattr.CatalogFault]) + " Free the port, or set enabled = false in the " +
+		Why: wording.Sentence(n.Attributes[state.AttrCatalogFault]) + " Free the port, or set enabled = false in the " +
 			"consul_catalog block of the agent's configuration.",
 		Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 )
 
@@ -197,7 +197,7 @@ func (o *overview) isDesired(j *state.Job, a *state.Alloc) bool {
 		return a.Index < j.CountInForce(g)
 	}
 	// Removing a node does not change the result of a run.
-	return o.snap.WantsSlot(j, a) && (jobcondition.IsRun(j) || !o.snap.WasRemoved(a.NodeID))
+	return o.snap.WantsSlot(j, a) && (status.IsRun(j) || !o.snap.WasRemoved(a.NodeID))
 }
 
 // countStopped records an allocation whose desired status is terminal.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // tailLines limits the lines of a failed task's output in an overview.
@@ -20,7 +20,7 @@ func (o *overview) failingProblem(j *state.Job, counts *jobCounts) state.Problem
 		Count: counts.unhealthy()}
 	singular, plural := "is not ready", "are not ready"
 	switch {
-	case counts.worst != nil && jobcondition.FaultOf(counts.worst) == state.AllocCannotStart:
+	case counts.worst != nil && status.FaultOf(counts.worst) == state.AllocCannotStart:
 		singular, plural = "cannot start", "cannot start"
 	case counts.worstCondition == condCrashing:
 		singular, plural = "keeps crashing", "keep crashing"
@@ -58,7 +58,7 @@ func (o *overview) failingProblem(j *state.Job, counts *jobCounts) state.Problem
 
 // suggestInspection suggests the logs of an allocation, or its events if the task in question has not run.
 func suggestInspection(a *state.Alloc) []state.Suggested {
-	fault := jobcondition.FaultOf(a)
+	fault := status.FaultOf(a)
 	if fault == state.AllocCannotStart || fault == state.AllocVariableMissing || fault == "" && !a.HasStarted() {
 		return []state.Suggested{{Text: "View the task events", Command: allocCommand("status", a)}}
 	}
@@ -92,7 +92,7 @@ func lastFailure(a *state.Alloc, j *state.Job, crashLoop bool) (reason string, t
 	tasks := maps.Clone(a.TaskStates.Map())
 	for _, name := range a.TaskStates.Names() {
 		t := tasks[name]
-		if text := jobcondition.HistoryOf(&t).StartError; text != "" {
+		if text := status.HistoryOf(&t).StartError; text != "" {
 			return fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, wording.Sentence(text)), nil
 		}
 		for _, c := range t.Checks {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 	"github.com/drover-io/drover/upgrade"
 )
 
@@ -47,13 +46,13 @@ func (o *overview) checkOutdatedHelpers() {
 func (o *overview) outdatedAllocs() (count int, jobs map[string]*state.Job) {
 	jobs = map[string]*state.Job{}
 	for n := range o.snap.Nodes() {
-		ids := n.Attributes[nodeattr.OutdatedAllocs]
+		ids := n.Attributes[state.AttrOutdatedAllocs]
 		if ids == "" || o.lost[n.ID] {
 			continue
 		}
 
 		listed := func(a *state.Alloc) bool {
-			return o.visible(a.Namespace) && strings.Contains(ids, nodeattr.ShortID(a.ID))
+			return o.visible(a.Namespace) && strings.Contains(ids, state.ShortAllocID(a.ID))
 		}
 		for _, a := range o.desiredOn(n, listed) {
 			if j := o.snap.Job(a.Namespace, a.JobID); j != nil {

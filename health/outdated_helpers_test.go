@@ -5,7 +5,6 @@ import (
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func TestOutdatedHelpers(t *testing.T) {
@@ -13,7 +12,7 @@ func TestOutdatedHelpers(t *testing.T) {
 	outdated := func(c *st.Cluster) {
 		alloc := c.AddAlloc(c.AddJob("web"), "b")
 		visible = true
-		c.Node("b").Attributes = map[string]string{nodeattr.OutdatedAllocs: nodeattr.ShortID(alloc.ID)}
+		c.Node("b").Attributes = map[string]string{state.AttrOutdatedAllocs: state.ShortAllocID(alloc.ID)}
 	}
 	suggestion := func(c *st.Cluster) string {
 		o := newOverview(Input{Snap: c.Snapshot()})
@@ -29,7 +28,7 @@ func TestOutdatedHelpers(t *testing.T) {
 		"drover job restart --reschedule web": {"running": func(*st.Cluster) {}},
 		"": {
 			"not visible": func(*st.Cluster) { visible = false },
-			"replaced":    func(c *st.Cluster) { c.Node("b").Attributes[nodeattr.OutdatedAllocs] = "ffffffff" },
+			"replaced":    func(c *st.Cluster) { c.Node("b").Attributes[state.AttrOutdatedAllocs] = "ffffffff" },
 			"node down":   func(c *st.Cluster) { c.Node("b").Status = state.NodeStatusDown },
 		},
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/network/sites"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 	"github.com/drover-io/drover/volumes/csi/csiplan"
 )
@@ -48,22 +48,22 @@ type overview struct {
 
 	slowUpdates, rollbacks, busyJobs int // number of warnings
 
-	keepsTraffic func(*state.Alloc) bool // see jobcondition.KeepsTraffic
+	keepsTraffic func(*state.Alloc) bool // see status.KeepsTraffic
 
 	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
 
-	runs      map[*state.Job]jobcondition.Runs // cache of runsOf
-	earlyRuns int                              // warnings of checkEarlyRuns
+	runs      map[*state.Job]status.Runs // cache of runsOf
+	earlyRuns int                        // warnings of checkEarlyRuns
 }
 
 func newOverview(in Input) *overview {
 	snap := in.Snap
 	o := &overview{
-		classifier: newClassifier(snap, in.Now), scheduler: in.Scheduler, runs: map[*state.Job]jobcondition.Runs{},
+		classifier: newClassifier(snap, in.Now), scheduler: in.Scheduler, runs: map[*state.Job]status.Runs{},
 		unreachable: map[state.JobKey]bool{}, lost: map[string]bool{},
 		reported: map[state.Subject]bool{}, sharedMiddlewares: sync.OnceValue(snap.Lent),
 		affected: map[state.Subject][]*state.Alloc{}, sleeping: map[int]string{},
-		keepsTraffic: jobcondition.KeepsTraffic(snap),
+		keepsTraffic: status.KeepsTraffic(snap),
 	}
 	o.routes = sync.OnceValue(func() []state.IngressRoute {
 		return snap.Routing(o.sharedMiddlewares(), o.visible).List()

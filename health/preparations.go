@@ -6,13 +6,13 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 )
 
 // checkPreparations reports an update that a node cannot prepare. checkRollout reports it once its deployment failed.
 func (o *overview) checkPreparations(j *state.Job) {
-	row := jobcondition.Awaited(o.snap, j)
+	row := status.Awaited(o.snap, j)
 	if row == nil || row.Status.Error == "" || o.hasProblem(state.ProblemRollout, j) {
 		return
 	}
@@ -20,7 +20,7 @@ func (o *overview) checkPreparations(j *state.Job) {
 	o.add(state.Problem{
 		Kind: state.ProblemRollout, Subject: subjectOf(j), Since: j.SubmitTime, NodeIDs: []string{row.NodeID},
 		What: fmt.Sprintf("version %d cannot start, so the old allocations keep running", row.JobVersion),
-		Why:  wording.Sentence(jobcondition.DescribePreparation(o.snap, row)),
+		Why:  wording.Sentence(status.DescribePreparation(o.snap, row)),
 		Suggestions: []state.Suggested{{
 			Text: "Fix the cause, or revert to an earlier version", Command: jobCommand("history --diff", j),
 		}},

@@ -6,15 +6,15 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // launchGrace is how late a periodic run may be.
 const launchGrace = time.Minute
 
-func (o *overview) runsOf(parent *state.Job) jobcondition.Runs {
+func (o *overview) runsOf(parent *state.Job) status.Runs {
 	if _, known := o.runs[parent]; !known {
-		o.runs[parent] = jobcondition.RunsOf(o.snap, parent)
+		o.runs[parent] = status.RunsOf(o.snap, parent)
 	}
 	return o.runs[parent]
 }
@@ -22,7 +22,7 @@ func (o *overview) runsOf(parent *state.Job) jobcondition.Runs {
 // isLatestRun reports false for a run whose failure is resolved or superseded. A finished run counts until a later one
 // has finished, or its parent is stopped.
 func (o *overview) isLatestRun(j *state.Job) bool {
-	if !jobcondition.IsRun(j) {
+	if !status.IsRun(j) {
 		return true
 	}
 	parent := o.snap.Job(j.Namespace, j.ParentID)
@@ -42,14 +42,14 @@ func (o *overview) isLatestRun(j *state.Job) bool {
 func (o *overview) checkInterruptedRun(j *state.Job) {
 	var run *state.Job
 	switch {
-	case j.Stop, jobcondition.IsRun(j) && !j.StartsRuns():
+	case j.Stop, status.IsRun(j) && !j.StartsRuns():
 	case j.StartsRuns():
 		run = o.runsOf(j).LastFinished
 	case j.Type == state.JobTypeSysBatch && o.snap.JobStatus(j) == state.JobStatusDead:
 		run = j
 	}
 
-	how := jobcondition.Interruption(o.snap, run)
+	how := status.Interruption(o.snap, run)
 	if how == "" {
 		return
 	}
@@ -57,15 +57,15 @@ func (o *overview) checkInterruptedRun(j *state.Job) {
 		return
 	}
 
-	why := map[jobcondition.Interrupt]string{
-		jobcondition.Replaced:  "It had not finished when the next run was due.",
-		jobcondition.TimedOut:  "It had not finished within its max_run_duration.",
-		jobcondition.Abandoned: "A node went down before its allocation had finished.",
-		jobcondition.Stopped:   "An allocation was stopped before it had finished, and its node takes no new work.",
+	why := map[status.Interrupt]string{
+		status.Replaced:  "It had not finished when the next run was due.",
+		status.TimedOut:  "It had not finished within its max_run_duration.",
+		status.Abandoned: "A node went down before its allocation had finished.",
+		status.Stopped:   "An allocation was stopped before it had finished, and its node takes no new work.",
 	}[how]
 	o.add(state.Problem{
 		Kind: state.ProblemFailing, Subject: subjectOf(run), What: "the run " + string(how), Why: why,
-		Since: jobcondition.FinishedAt(o.snap, run),
+		Since: status.FinishedAt(o.snap, run),
 		Suggestions: []state.Suggested{
 			{Text: "View the logs", Command: wording.Command("logs", run.Namespace, run.ID)},
 			{Text: "If that was expected, dismiss the run", Command: jobCommand("stop", run)},
@@ -130,7 +130,7 @@ func allowedDuration(snap *state.Snapshot, last *state.Job) time.Duration {
 	if last == nil {
 		return 0
 	}
-	return 2 * time.Duration(jobcondition.FinishedAt(snap, last)-last.SubmitTime)
+	return 2 * time.Duration(status.FinishedAt(snap, last)-last.SubmitTime)
 }
 
 // ExcusesSkippedRuns reports whether the last finished run of a periodic job took so long that the next one may overrun

@@ -2,7 +2,7 @@ package health
 
 import (
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // Standings returns a function that computes the summary status of a job.
@@ -14,7 +14,7 @@ func (o *overview) jobStatus(j *state.Job) state.Standing {
 	switch {
 	case j.Stop:
 		return state.StandingStopped
-	case j.StartsRuns() && jobcondition.Of(o.snap, j).Code == state.JobRunFailing:
+	case j.StartsRuns() && status.OfJob(o.snap, j).Code == state.JobRunFailing:
 		return state.StandingFailing
 	case j.StartsRuns():
 		return state.StandingScheduled

@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
@@ -21,7 +21,7 @@ func (o *overview) mayBeSlow(a *state.Alloc) bool {
 		return false
 	}
 
-	fault := jobcondition.FaultOf(a)
+	fault := status.FaultOf(a)
 	return fault == "" || fault == state.AllocCheckFailing || o.within(a.CreateTime, criticalGrace)
 }
 
@@ -85,7 +85,7 @@ func (o *overview) deploymentCode(j *state.Job) state.JobConditionCode {
 	if r := j.Rollout; r == nil || r.Ended() && !r.Failed() {
 		return ""
 	}
-	return jobcondition.Of(o.snap, j).Code
+	return status.OfJob(o.snap, j).Code
 }
 
 // addJobConditions adds the condition of its job to each problem of a job, and the commands that undo a failed
@@ -93,7 +93,7 @@ func (o *overview) deploymentCode(j *state.Job) state.JobConditionCode {
 func (o *overview) addJobConditions(problems []state.Problem) {
 	for i, p := range problems {
 		if j := o.snap.Job(p.Subject.Namespace, p.Subject.ID); j != nil && p.Subject.Type == "job" {
-			problems[i].JobCondition = jobcondition.Of(o.snap, j)
+			problems[i].JobCondition = status.OfJob(o.snap, j)
 			if o.snap.RestoreHolding(j) == nil {
 				problems[i].Suggestions = slices.Concat(p.Suggestions, snaprestore.Advice(j, snaprestore.Command))
 			}

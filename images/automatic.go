@@ -8,7 +8,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/volumes/imagevolume"
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
@@ -69,7 +69,7 @@ func healthy(snap *state.Snapshot, j *state.Job) bool {
 		return false
 	}
 
-	c := jobcondition.Of(snap, j)
+	c := status.OfJob(snap, j)
 	settled := c.Code == state.JobIsServing || c.Code == state.JobIsSleeping || c.Code == state.JobIsRolledBack
 	return settled && c.Ready >= c.Wanted
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
-	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
 	"github.com/drover-io/drover/state"
 )

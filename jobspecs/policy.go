@@ -10,7 +10,7 @@ import (
 	hcljson "github.com/hashicorp/hcl/v2/json"
 	"github.com/zclconf/go-cty/cty"
 
-	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 	"github.com/drover-io/drover/state"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // markInterval limits how often all files are classified. A new outcome is safe meanwhile, because its file is new.
@@ -35,8 +35,8 @@ func (s *Store) markOutcomes(snap *state.Snapshot) {
 func outcomeOf(snap *state.Snapshot, j *state.Job) *state.Job {
 	switch {
 	case j.StartsRuns():
-		return jobcondition.RunsOf(snap, j).LastFinished
-	case state.RunsToEnd(j.Type) && !jobcondition.IsRun(j) && jobcondition.Of(snap, j).Code == state.JobHasFailed:
+		return status.RunsOf(snap, j).LastFinished
+	case state.RunsToEnd(j.Type) && !status.IsRun(j) && status.OfJob(snap, j).Code == state.JobHasFailed:
 		return j
 	}
 	return nil

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state"
 )
 

@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 	"github.com/drover-io/drover/state/varref"
 )
 
@@ -54,7 +53,7 @@ func newScope(node *state.Node, env map[string]string) scope {
 	for k, v := range node.Attributes {
 		s["attr."+k] = v
 	}
-	delete(s, "attr."+nodeattr.Certificates) // it names the hosts of other namespaces
+	delete(s, "attr."+state.AttrCertificates) // it names the hosts of other namespaces
 	for k, v := range node.Meta {
 		s["meta."+k] = v
 	}

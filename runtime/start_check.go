@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api/imageshare"
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/jobspecs/templates"
+	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state"
 )
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/jobspecs/templates"
-	"github.com/drover-io/drover/runtime/internal/catalog"
 	"github.com/drover-io/drover/state"
 )
 
@@ -67,7 +66,7 @@ func (s *serviceReader) read(a *state.Alloc, function string, args []string, res
 		return nil, fmt.Errorf("this node has not received the service table yet: %w", ErrUnavailable)
 	}
 
-	c := catalog.Catalog{Table: templateView(table), Namespace: a.Namespace, NodeID: a.NodeID, Restarting: restarting}
+	c := templateCatalog{Table: templateView(table), Namespace: a.Namespace, NodeID: a.NodeID, Restarting: restarting}
 	result, err := s.query(table, c, a.ID, function, args)
 	if err == nil {
 		err = checkPending(table, result)
@@ -80,7 +79,7 @@ func (s *serviceReader) read(a *state.Alloc, function string, args []string, res
 
 // query evaluates a service function in c, which is a view of table.
 func (s *serviceReader) query(
-	table *state.NetTable, c catalog.Catalog, allocID, function string, args []string,
+	table *state.NetTable, c templateCatalog, allocID, function string, args []string,
 ) (any, error) {
 	if function == "service" || function == "nomadService" {
 		return s.instances(table, c, allocID, function, args)
@@ -102,7 +101,7 @@ func (s *serviceReader) query(
 }
 
 func (s *serviceReader) instances(
-	table *state.NetTable, c catalog.Catalog, allocID, function string, args []string,
+	table *state.NetTable, c templateCatalog, allocID, function string, args []string,
 ) (any, error) {
 	q, err := templates.ParseServiceQuery(function, args)
 	if err == nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // filterResults holds the result of running every filter on every node.
@@ -292,7 +292,7 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 	e.Waits = append(e.Waits, g.waits.requestReasons()...)
 	if row := g.unprepared(out.diff); row != nil {
 		e.Awaiting = len(g.waits[waitForStop])
-		e.Waits = append(e.Waits, "waits because "+jobcondition.DescribePreparation(out.diff.snap, row))
+		e.Waits = append(e.Waits, "waits because "+status.DescribePreparation(out.diff.snap, row))
 	}
 	if e.Queued = g.batchLimit.queued; e.Queued > 0 {
 		e.Waits = append(e.Waits, g.queueReason())

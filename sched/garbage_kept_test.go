@@ -9,7 +9,7 @@ import (
 
 	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // keptWorld has one node, and at first only the batch job web, which is not retried.
@@ -425,11 +425,11 @@ func newSysbatchWorld(t *testing.T, parameters *state.ParameterizedJob) keptWorl
 }
 
 func TestDispatchedRunThatLosesANodeHasFailed(t *testing.T) {
-	for _, status := range []string{state.ClientRunning, state.ClientFailed} {
+	for _, clientStatus := range []string{state.ClientRunning, state.ClientFailed} {
 		w := newSysbatchWorld(t, &state.ParameterizedJob{Payload: "optional"})
 		run := state.DispatchID("web", "", 1, "a")
 		w.must(state.DispatchJob{Namespace: "default", JobID: "web", RunID: run, Time: w.now})
-		w.loseNodeB(run, status)
+		w.loseNodeB(run, clientStatus)
 		w.is("run_failing error: waiting for dispatch; last run lost a node")
 
 		w.rejoin("b")
@@ -437,8 +437,8 @@ func TestDispatchedRunThatLosesANodeHasFailed(t *testing.T) {
 		w.converge()
 		w.keeps(true, "web", run)
 		w.reports(run)
-		if c := jobcondition.Of(w.snap(), w.snap().Job("default", run)); c.Summary != "failed; lost a node" {
-			t.Errorf("%s: the run is %q", status, c.Summary)
+		if c := status.OfJob(w.snap(), w.snap().Job("default", run)); c.Summary != "failed; lost a node" {
+			t.Errorf("%s: the run is %q", clientStatus, c.Summary)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/failfast"
-	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // A user's new version needs a database migration, which is its before_deploy command. The version runs nowhere until a
@@ -77,7 +77,7 @@ func (d *jobDiff) beforeObstacle() string {
 	}
 	if a := d.snap.RunningBefore(d.job); a != nil {
 		await(a.JobID)
-		return jobcondition.DescribeEarlierCommand(d.snap, a)
+		return status.DescribeEarlierCommand(d.snap, a)
 	}
 
 	own, _ := d.job.BeforeTask()
@@ -126,7 +126,7 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 	}
 
 	own, _ := d.job.BeforeTask()
-	a := jobcondition.OneOffAlloc(d.snap, run)
+	a := status.OneOffAlloc(d.snap, run)
 	due, late := d.commandDue(run, a), fmt.Sprintf("timed out after %s", run.TaskGroups[0].MaxRunDuration)
 	switch {
 	case a != nil && succeeded(a, run.OneOff.Task):
@@ -203,7 +203,7 @@ func describeCommandFailure(run *state.Job, a *state.Alloc) string {
 
 // settleOneOff reports whether the slot belongs to a one-off job and has had its only allocation.
 func (g *groupDiff) settleOneOff(d *jobDiff, s *slot) bool {
-	if d.job.OneOff == nil || (jobcondition.OneOffAlloc(d.snap, d.job) == nil && !d.isPastCommand()) {
+	if d.job.OneOff == nil || (status.OneOffAlloc(d.snap, d.job) == nil && !d.isPastCommand()) {
 		return false
 	}
 

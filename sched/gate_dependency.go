@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // A user's web server needs its database, and says so in depends_on. The web server starts only once the database has
@@ -124,7 +124,7 @@ func countByNode(snap *state.Snapshot, job, on *state.Job, d state.Dependency) (
 		return !a.TerminalDesired() && n != nil && n.Status == state.NodeStatusReady
 	}
 	if on.Type == state.JobTypeSysBatch && d.Condition == state.DependsCompleted && on.ID != job.ID {
-		unfinished := jobcondition.Unfinished(snap, on)
+		unfinished := status.Unfinished(snap, on)
 		counts = func(a *state.Alloc) bool { return !a.TerminalDesired() || slices.Contains(unfinished, a) }
 	}
 

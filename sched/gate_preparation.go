@@ -6,8 +6,7 @@ import (
 
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
-	"github.com/drover-io/drover/state/nodeattr"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // A user updates a database, whose old allocation must stop before the new one starts, and mistypes the image's name.
@@ -117,7 +116,7 @@ func (d *jobDiff) mustPrepare(r *request, old *state.Alloc) bool {
 // preparedOn reports whether the node at pos has prepared a request, and otherwise asks it to. There is nothing to wait
 // for without a node, or if the node does not prepare allocations.
 func (p *pass) preparedOn(g *groupOutcome, r *request, old *state.Alloc, pos int) bool {
-	if pos < 0 || p.capacity.fleet.nodes[pos].node.Attributes[nodeattr.Prepares] == "" {
+	if pos < 0 || p.capacity.fleet.nodes[pos].node.Attributes[state.AttrPrepares] == "" {
 		return true
 	}
 
@@ -301,7 +300,7 @@ func (g *groupDiff) unprepared(d *jobDiff) *state.Preparation {
 	if len(d.preparations) == 0 {
 		return nil
 	}
-	return jobcondition.Unprepared(d.snap, d.job, g.spec.group.Name)
+	return status.Unprepared(d.snap, d.job, g.spec.group.Name)
 }
 
 // knownUnstartable reports whether a slot has lost its allocation while a node fails to prepare the new version. That
@@ -332,5 +331,5 @@ func (g *groupDiff) preparationFailure(d *jobDiff) string {
 	if row == nil || !row.Status.Failed || (awaitsDeadline && !g.failsFast(d)) {
 		return ""
 	}
-	return jobcondition.DescribePreparation(d.snap, row)
+	return status.DescribePreparation(d.snap, row)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // A user renames a job and applies with --prune, or renames a group that has no deployments. The allocations under the
@@ -213,7 +212,7 @@ func (p *pass) prepareAddedGroup(d *jobDiff, g *groupOutcome, olds []displaceabl
 	}
 
 	n := p.snap.Node(working[0].alloc.NodeID)
-	return placeable || n == nil || n.Attributes[nodeattr.Prepares] == ""
+	return placeable || n == nil || n.Attributes[state.AttrPrepares] == ""
 }
 
 // closestTo returns the allocation that a request most likely replaces. The same group name counts most, then the same

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // A user drains the node of a database, whose pool volume then moves. The move stops the database, so it waits until
@@ -37,7 +36,7 @@ func gateVolumeMove(p *pass, out *outcome, g *groupOutcome) {
 func (p *pass) moveRequest(d *jobDiff, g *groupDiff, s *slot, a *state.Alloc) (r request, pos int) {
 	r = request{index: s.index, spec: g.specAfterStop(d, s), kind: requestSurge, alongside: a}
 	pos = p.moveTarget(&r)
-	if pos < 0 || p.capacity.fleet.nodes[pos].node.Attributes[nodeattr.Prepares] == "" || !d.mustPrepare(&r, a) {
+	if pos < 0 || p.capacity.fleet.nodes[pos].node.Attributes[state.AttrPrepares] == "" || !d.mustPrepare(&r, a) {
 		return r, -1
 	}
 	return r, pos

@@ -9,13 +9,13 @@ import (
 
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // is checks the code, severity and summary of the condition of the job web.
 func (w healthWorld) is(want string) {
 	w.t.Helper()
-	c := jobcondition.Of(w.snap(), w.snap().Job("default", "web"))
+	c := status.OfJob(w.snap(), w.snap().Job("default", "web"))
 	if got := fmt.Sprintf("%s %s: %s", c.Code, c.Severity, c.Summary); got != want {
 		w.t.Errorf("the condition is %q, want %q", got, want)
 	}
@@ -169,7 +169,7 @@ func TestJobConditionIsCheap(t *testing.T) {
 	cost := func() float64 {
 		w.allHealthy()
 		snap := w.snap()
-		return testing.AllocsPerRun(100, func() { jobcondition.Of(snap, snap.Job("default", "web")) })
+		return testing.AllocsPerRun(100, func() { status.OfJob(snap, snap.Job("default", "web")) })
 	}
 
 	before := cost()

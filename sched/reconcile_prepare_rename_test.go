@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // renamed returns a stored job under another name.
@@ -65,7 +65,7 @@ func (w preparingWorld) wantToRun(want []string) {
 
 func (w preparingWorld) wantSummary(id, text string) {
 	w.t.Helper()
-	if c := jobcondition.Of(w.snap(), w.snap().Job("default", id)); !strings.Contains(c.Summary, text) {
+	if c := status.OfJob(w.snap(), w.snap().Job("default", id)); !strings.Contains(c.Summary, text) {
 		w.t.Errorf("the condition of %s is %q, want %q", id, c.Summary, text)
 	}
 }
@@ -194,7 +194,7 @@ func TestHeldGroupCountsAsServing(t *testing.T) {
 	w := newPreparingWorld(t, updatesThatStopFirst()["renamed together"])
 	w.deploy("v2")
 	w.respond(state.PreparationStatus{Error: "refused"})
-	if c := jobcondition.Of(w.snap(), w.web()); c.Ready != 2 || c.Wanted != 2 {
+	if c := status.OfJob(w.snap(), w.web()); c.Ready != 2 || c.Wanted != 2 {
 		t.Errorf("got %+v, want 2 of 2 ready", c)
 	}
 

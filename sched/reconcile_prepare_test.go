@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 type groupEdit = func(*state.Job, *state.TaskGroup)
@@ -22,7 +21,7 @@ type preparingWorld struct {
 func newPreparingWorld(t *testing.T, edit groupEdit) preparingWorld {
 	w := preparingWorld{newWorld(t, DefaultOptions()), edit}
 	for _, name := range []string{"n1", "n2", "n3"} {
-		w.node(name, func(n *state.Node) { n.Attributes[nodeattr.Prepares] = "true" })
+		w.node(name, func(n *state.Node) { n.Attributes[state.AttrPrepares] = "true" })
 	}
 	w.deploy("v1")
 	return w
@@ -116,7 +115,7 @@ func TestUpdateWaitsForPreparation(t *testing.T) {
 			w.deploy("v2")
 			w.respond(state.PreparationStatus{Error: "no such image", Failed: true})
 			w.wantOnlyVersion(0)
-			if c := jobcondition.Of(w.snap(), w.web()); !strings.Contains(c.Summary, "cannot start: no such image") {
+			if c := status.OfJob(w.snap(), w.web()); !strings.Contains(c.Summary, "cannot start: no such image") {
 				t.Errorf("the condition is %q", c.Summary)
 			}
 
@@ -286,7 +285,7 @@ func TestOldVersionRestartsOnceANodeFits(t *testing.T) {
 	}
 	w.settle()
 
-	w.node("n4", func(n *state.Node) { n.Attributes[nodeattr.Prepares] = "true" })
+	w.node("n4", func(n *state.Node) { n.Attributes[state.AttrPrepares] = "true" })
 	w.settle()
 	if a := w.latest("web.web[0]"); a.JobVersion != 0 || !a.IsToRun() {
 		t.Fatalf("version %d should %s on %s, want 0 on the new node", a.JobVersion, a.DesiredStatus, a.NodeID)

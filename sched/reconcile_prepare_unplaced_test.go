@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // oversizedSuccessor renames the job "web" or its group, with more memory than any node has. It returns the job's ID.
@@ -54,7 +53,7 @@ func testOversizedSuccessor(t *testing.T, renames string, edit groupEdit) {
 	setMemory := func(mb int) {
 		for _, name := range []string{"n1", "n2", "n3"} {
 			w.node(name, func(n *state.Node) {
-				n.Attributes[nodeattr.Prepares], n.Resources.MemoryMB = "true", mb
+				n.Attributes[state.AttrPrepares], n.Resources.MemoryMB = "true", mb
 				n.HostVolumes = map[string]state.HostVolume{"data": {Path: "/data"}}
 			})
 		}
@@ -96,7 +95,7 @@ func TestHealthKnowsThatAPrunedJobServesTheRoute(t *testing.T) {
 		w := newHealthWorld(t, 1, route("web", "old.test"))
 		w.allHealthy()
 		old := w.latest("web.web[0]")
-		w.node(old.NodeID, func(n *state.Node) { n.Attributes[nodeattr.Prepares] = "true" })
+		w.node(old.NodeID, func(n *state.Node) { n.Attributes[state.AttrPrepares] = "true" })
 
 		next := checkedJob(1, route("two", host))
 		next.ID, next.Name, next.Datacenters = "two", "two", []string{"nowhere"}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
@@ -389,7 +389,7 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 		if a := cmp.Or(progress.failed, progress.restarted); a != nil {
 			reason += ": " + describeFailure(a)
 		} else if row := g.unprepared(d); row != nil {
-			reason += ": " + jobcondition.DescribePreparation(d.snap, row)
+			reason += ": " + status.DescribePreparation(d.snap, row)
 		}
 		return reason
 	case !isPod && progress.nonCanaryFailed && isOutage:

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // halfDoneSysbatch returns a sysbatch job, or a run of it, that is complete on node a and running on node b.
@@ -29,7 +29,7 @@ func halfDoneSysbatch(t *testing.T, dispatched bool) (w keptWorld, id string) {
 func (w keptWorld) ends(id, summary, progress string) {
 	w.t.Helper()
 	w.converge()
-	if got := jobcondition.Of(w.snap(), w.snap().Job("default", id)).Summary; got != summary {
+	if got := status.OfJob(w.snap(), w.snap().Job("default", id)).Summary; got != summary {
 		w.t.Errorf("%s is %q, want %q", id, got, summary)
 	}
 

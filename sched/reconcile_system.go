@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/sched/internal/garbage"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // A system or sysbatch job has one slot per node. An index stays tied to a node as long as an allocation on that node
@@ -195,7 +195,7 @@ func (d *jobDiff) excludedStopReason() stopReason {
 
 // downStopReason gives up an allocation once its node has been down for long, or is removed.
 func (g *groupDiff) downStopReason(d *jobDiff, a *state.Alloc, n *state.Node) stopReason {
-	isRun := jobcondition.IsRun(d.job)
+	isRun := status.IsRun(d.job)
 	hasFailed := a.ClientStatus == state.ClientFailed && g.spec.group.ReschedulePolicy.Exhausted(a)
 	switch {
 	case !state.RunsToEnd(d.job.Type):
@@ -218,7 +218,7 @@ func (g *groupDiff) downStopReason(d *jobDiff, a *state.Alloc, n *state.Node) st
 
 	reason := because("its node has been down for %s", garbage.NodeAfter)
 	if isRun {
-		reason.cause.Code = cause.NodeDown // see jobcondition.WasAbandoned
+		reason.cause.Code = cause.NodeDown // see status.WasAbandoned
 	}
 	return reason
 }
@@ -274,7 +274,7 @@ func (d *jobDiff) keepsPlugin(a *state.Alloc, drain *state.Drain) bool {
 }
 
 // isAbandoned reports whether a run has given up the slot's node. That node may have done the work.
-func (s *slot) isAbandoned() bool { return s.stopped != nil && jobcondition.WasAbandoned(s.stopped) }
+func (s *slot) isAbandoned() bool { return s.stopped != nil && status.WasAbandoned(s.stopped) }
 
 // excludeFullNodes removes the empty slots of nodes without capacity from the group's slots.
 func (g *groupDiff) excludeFullNodes(d *jobDiff) {
@@ -487,6 +487,6 @@ func (g *groupDiff) describeSystemStrategy() string {
 // start on each node that joins or returns, long after its scheduled time.
 func (d *jobDiff) isPastRun() bool {
 	j := d.job
-	finished := jobcondition.IsRun(j) && j.Blocked == nil && d.snap.JobStatus(j) == state.JobStatusDead
-	return finished && d.now >= jobcondition.FinishedAt(d.snap, j)+int64(j.Kept())
+	finished := status.IsRun(j) && j.Blocked == nil && d.snap.JobStatus(j) == state.JobStatusDead
+	return finished && d.now >= status.FinishedAt(d.snap, j)+int64(j.Kept())
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // describeReservations lists the reservations of a fleet with everything that affects placement.
@@ -66,7 +65,7 @@ func withStickyDisk(_ *state.Job, g *state.TaskGroup) { g.EphemeralDisk.Sticky =
 func newSmallWorld(t *testing.T, nodes ...string) *world {
 	w := newWorld(t, DefaultOptions())
 	for _, name := range nodes {
-		w.node(name, func(n *state.Node) { n.Resources.MemoryMB, n.Attributes[nodeattr.Prepares] = 1000, "true" })
+		w.node(name, func(n *state.Node) { n.Resources.MemoryMB, n.Attributes[state.AttrPrepares] = 1000, "true" })
 	}
 	return w
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Several service blocks may have the same name, in one group or in different groups and jobs. They form one service,

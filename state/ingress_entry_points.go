@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/entrypoint"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 type (

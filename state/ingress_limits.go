@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
-	"github.com/drover-io/drover/state/internal/fabio"
+	"github.com/drover-io/drover/state/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/traefik"
 	"github.com/drover-io/drover/state/rule"
 )
 
@@ -80,7 +80,7 @@ func countRouters(tags []string) int {
 		name, _, _ := strings.Cut(rest, ".")
 
 		switch {
-		case fabio.IsTag(tag), !isRouter && isInterpolated(key): // the latter can turn into any tag
+		case traefik.IsFabioTag(tag), !isRouter && isInterpolated(key): // the latter can turn into any tag
 			routers[tag] = true
 		case isRouter:
 			routers[section+"."+name] = true

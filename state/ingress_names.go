@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
-	"github.com/drover-io/drover/state/internal/fabio"
+	"github.com/drover-io/drover/state/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/traefik"
 	"github.com/drover-io/drover/state/rule"
 )
 
@@ -94,7 +94,7 @@ func (j *Job) requestedNames(c tagContext) (w wantedNames, perAlloc bool) {
 
 func isInterpolatedRule(tag string) bool {
 	key, value, _ := strings.Cut(tag, "=")
-	return fabio.IsTag(tag) && strings.Contains(tag, "${") ||
+	return traefik.IsFabioTag(tag) && strings.Contains(tag, "${") ||
 		strings.Contains(value, "${") && strings.HasSuffix(stabletext.ToLower(strings.TrimSpace(key)), ".rule")
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/entrypoint"
-	"github.com/drover-io/drover/state/internal/fabio"
+	"github.com/drover-io/drover/state/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/traefik"
 )
 
 // on returns a copy of the route for a protocol on an entry point.
@@ -289,7 +289,7 @@ func (s *Snapshot) MissingEntryPoints(j *Job) (out []MissingEntryPoint) {
 func withPlaceholders(tags []string) []string {
 	for i, tag := range tags {
 		key, _, _ := strings.Cut(stabletext.ToLower(tag), "=")
-		if !strings.Contains(key, ".entrypoints") && !(fabio.IsTag(tag) && strings.Contains(key, ":${")) {
+		if !strings.Contains(key, ".entrypoints") && !(traefik.IsFabioTag(tag) && strings.Contains(key, ":${")) {
 			tags[i] = interpolate(tag, func(string) (string, bool) { return "1", true })
 		}
 	}

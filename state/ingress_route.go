@@ -10,7 +10,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/state/internal/fabio"
 	"github.com/drover-io/drover/state/internal/traefik"
 	"github.com/drover-io/drover/state/rule"
 )
@@ -59,7 +58,7 @@ func (r *Route) BalancesWith(o *Route) bool {
 }
 
 // IsFabio reports whether a Fabio tag defines the route.
-func (r *Route) IsFabio() bool { return fabio.IsTag(r.Tags) }
+func (r *Route) IsFabio() bool { return traefik.IsFabioTag(r.Tags) }
 
 // Entry points of a Route.
 const (

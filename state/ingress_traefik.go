@@ -9,9 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/entrypoint"
-	"github.com/drover-io/drover/state/internal/fabio"
+	"github.com/drover-io/drover/state/internal/stabletext"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 
@@ -67,7 +66,7 @@ type serviceRoute struct {
 
 func (c tagContext) routes(service string, tags []string) (routes []serviceRoute, ignored []string) {
 	guarded := func(r serviceRoute) bool {
-		return !fabio.IsTag(r.Tags) && len(r.Middlewares) > 0 && r.IsHTTP() && !r.SendsOn() && r.unserved == ""
+		return !traefik.IsFabioTag(r.Tags) && len(r.Middlewares) > 0 && r.IsHTTP() && !r.SendsOn() && r.unserved == ""
 	}
 	for _, t := range c.parsers(service, tags) {
 		if t.fabioTag != "" && !t.hasTCP && slices.ContainsFunc(routes, guarded) {
@@ -102,7 +101,7 @@ func (c tagContext) parsers(service string, tags []string) (all []*tagParser) {
 		}
 	}
 	for _, tag := range tags {
-		if c.level3 || !fabio.IsTag(tag) {
+		if c.level3 || !traefik.IsFabioTag(tag) {
 			continue
 		}
 		route, affordable := c.translateFabio(service, tag)
@@ -125,16 +124,16 @@ func (c tagContext) parsers(service string, tags []string) (all []*tagParser) {
 }
 
 // translateFabio translates a Fabio tag and charges the budget for it.
-func (c tagContext) translateFabio(service, tag string) (route fabio.Route, affordable bool) {
+func (c tagContext) translateFabio(service, tag string) (route traefik.FabioRoute, affordable bool) {
 	if !c.budget.spend(routeCost + len(tag)) {
 		return route, false
 	}
 
-	route = fabio.Translate("fabio", tag)
+	route = traefik.TranslateFabio("fabio", tag)
 	if route.Deny != nil {
 		forOldAgents := c.routing != nil && c.routing.forOldAgents(ServiceKey{c.namespace, service})
 		if c.level4 || forOldAgents {
-			route = fabio.TranslateLevel4("fabio", tag, int(*c.budget))
+			route = traefik.TranslateFabioLevel4("fabio", tag, int(*c.budget))
 		}
 	}
 	return route, c.budget.spend(len(strings.Join(route.Tags, "")))

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/entrypoint"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // noBackend is the Route.Tags value of a router that only redirects. No endpoint has this tag.

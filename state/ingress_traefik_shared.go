@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Lent holds the shared middlewares, by namespace and name. As in Traefik, a middleware that is defined in the tags of

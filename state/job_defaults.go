@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // defaultsFor returns Job.Defaults for the version of a job that follows old, which may be nil. A new job gets only

@@ -5,7 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // metaVariable returns what MetaVariables has for META_name, without building all the others.

@@ -11,7 +11,7 @@ import (
 
 	version "github.com/hashicorp/go-version"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // constraints checks operators and their operands. Interpolated values are not checked, because they depend on the

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/state/aclrule"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // submitter is what the state tells about the author of a job version from before level 6. The zero value stands for
@@ -152,7 +151,7 @@ func (s *Snapshot) unofferedMounts(j *Job) (sources []string) {
 		for _, r := range g.Volumes {
 			key := s.VolumeKey(j.Namespace, r.SourceOf(a.Index), false)
 			created := r.Create || s.Volume(key) != nil || s.VolumeOwner(key).DataLost
-			if n.Attributes[nodeattr.MissingHostVolume(key)] != "" && !created {
+			if n.Attributes[AttrMissingHostVolume(key)] != "" && !created {
 				sources = append(sources, r.Source)
 			}
 		}

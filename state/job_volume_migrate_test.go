@@ -5,7 +5,6 @@ import (
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func TestLevel6ConfinesStoredJobs(t *testing.T) {
@@ -54,7 +53,7 @@ func TestLevel6ConfinesStoredJobs(t *testing.T) {
 	capacity := st.Request(func(r *state.VolumeRequest) { r.CapacityMB = 64 })
 	declared := func(c *st.Cluster) { c.Node("c").HostVolumes = map[string]state.HostVolume{"data": {Path: "/srv"}} }
 	missing := func(c *st.Cluster) {
-		c.Node("a").Attributes = map[string]string{nodeattr.MissingHostVolume("data"): "true"}
+		c.Node("a").Attributes = map[string]string{state.AttrMissingHostVolume("data"): "true"}
 	}
 
 	denied := func(c *st.Cluster) bool {

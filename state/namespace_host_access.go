@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Expressions such as ${meta.x} are evaluated on the node. The checks here therefore accept only what is safe whatever

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Values of Namespace.Origin.

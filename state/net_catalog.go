@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // NetCatalog describes the instances of a service to templates, beyond what is needed to send traffic to them.

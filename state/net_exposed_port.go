@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // exposedPort returns the port of a service whose routes name none, or 0. Like Traefik, it picks the lowest TCP port

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // KubernetesDomain is the domain in which Kubernetes names a service SERVICE.NAMESPACE.

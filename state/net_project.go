@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Keys of Service.Meta that describe a service of a Compose project. They are metadata rather than fields, so that

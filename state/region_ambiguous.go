@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
-	"github.com/drover-io/drover/state/internal/fabio"
+	"github.com/drover-io/drover/state/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/traefik"
 )
 
 // PortBackend identifies the service blocks behind a port to another region, by digests.
@@ -97,7 +97,7 @@ func (s *Snapshot) exportsOf(o *Offer) string {
 func mayDeclareRoute(tag string) bool {
 	key, value, _ := strings.Cut(stabletext.ToLower(tag), "=")
 	enables := strings.HasSuffix(strings.TrimSpace(key), ".enable") && strings.TrimSpace(value) == "true"
-	return enables || strings.Contains(key, ".routers.") || fabio.IsTag(tag)
+	return enables || strings.Contains(key, ".routers.") || traefik.IsFabioTag(tag)
 }
 
 // AmbiguousPorts returns the sorted service ports that carry no traffic between regions, because the jobs provide them

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Recovery lets a backup include the cluster's keys, members and ACLs without exposing them. Once a cluster has a key,

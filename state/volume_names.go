@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Placeholders in the Source of a named volume whose name is interpolated. Docker's volume names contain neither.

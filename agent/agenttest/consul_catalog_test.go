@@ -16,12 +16,11 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func catalogTransport(from *simnet.Host, to *Node) http.RoundTripper {
@@ -290,12 +289,12 @@ func TestCatalogAccess(t *testing.T) {
 		}
 
 		t.Log("the policy shows more namespaces, whose equal names stay apart")
-		if p, _, err := root.ACLPolicy(ctx, acl.PolicyCatalog, api.QueryOptions{}); err != nil || p.BuiltIn ||
+		if p, _, err := root.ACLPolicy(ctx, auth.PolicyCatalog, api.QueryOptions{}); err != nil || p.BuiltIn ||
 			p.Namespaces[0].Name != "default" {
 			t.Errorf("the default policy: %+v, %v", p, err)
 		}
 		watch = local.watch("catalog/services")
-		c.succeed(root.PutACLPolicy(ctx, reads(acl.PolicyCatalog, "*"), w))
+		c.succeed(root.PutACLPolicy(ctx, reads(auth.PolicyCatalog, "*"), w))
 		if res := <-watch; res.took > 2*time.Second {
 			t.Errorf("after the policy was changed: %+v", res)
 		}
@@ -308,7 +307,7 @@ func TestCatalogAccess(t *testing.T) {
 		c.runService("default", "web", 8000)
 		c.Eventually(time.Minute, func() error { return local.hasPorts("web", 8000) })
 		c.succeed(nil, local.lists("api", "web", "web.shop", "web.blog"))
-		c.succeed(root.DeleteACLPolicy(ctx, acl.PolicyCatalog, w))
+		c.succeed(root.DeleteACLPolicy(ctx, auth.PolicyCatalog, w))
 		c.Eventually(5*time.Second, func() error { return local.lists("api", "web") })
 	})
 }
@@ -360,7 +359,7 @@ func TestCatalogPortTaken(t *testing.T) {
 				c.succeed(nil, err)
 				o, err := n.API.Overview(t.Context())
 				c.succeed(nil, err)
-				got := node.Attributes[nodeattr.CatalogProblem]
+				got := node.Attributes[state.AttrCatalogProblem]
 				if got != problem || strings.Count(fmt.Sprint(o.Warnings), "consul_catalog") != warnings ||
 					len(o.Problems) > 0 {
 					return fmt.Errorf("problem %q, health %+v %+v", got, o.Problems, o.Warnings)

@@ -10,7 +10,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func TestDisableRemoteExec(t *testing.T) {
@@ -80,7 +79,7 @@ func TestNodeNamesMissingHostVolumes(t *testing.T) {
 
 		for key, want := range map[string]bool{"present": false, state.BareVolumeKey("a/b"): true} {
 			_, offered := node.HostVolumes[key]
-			if _, missing := node.Attributes[nodeattr.MissingHostVolume(key)]; missing != want || offered == want {
+			if _, missing := node.Attributes[state.AttrMissingHostVolume(key)]; missing != want || offered == want {
 				t.Errorf("%s: missing %t, offered %t", key, missing, offered)
 			}
 		}

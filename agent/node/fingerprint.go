@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 	"github.com/drover-io/drover/status/condition"
 )
 
@@ -58,10 +57,10 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
-	node.Attributes[nodeattr.Prepares] = "true"
-	node.Attributes[nodeattr.MaxKillTimeout] = clientCfg.MaxKillTimeout.String()
+	node.Attributes[state.AttrPrepares] = "true"
+	node.Attributes[state.AttrMaxKillTimeout] = clientCfg.MaxKillTimeout.String()
 	if ids := c.outdated.allocs(); ids != "" {
-		node.Attributes[nodeattr.OutdatedAllocs] = ids
+		node.Attributes[state.AttrOutdatedAllocs] = ids
 	}
 	c.describeHostVolumes(node)
 	c.describeShares(node)
@@ -118,7 +117,7 @@ func (c *Client) describeHostVolumes(node *state.Node) {
 	node.HostVolumes = state.HostVolumesByKey(volumes)
 	for name := range declared {
 		if _, exists := volumes[name]; !exists {
-			node.Attributes[nodeattr.MissingHostVolume(state.BareVolumeKey(name))] = "true"
+			node.Attributes[state.AttrMissingHostVolume(state.BareVolumeKey(name))] = "true"
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// preparer is a Runner that prepares allocations. Its node must have the attribute nodeattr.Prepares.
+// preparer is a Runner that prepares allocations. Its node must have the attribute state.AttrPrepares.
 type preparer interface {
 	Prepare([]runtime.PrepareOrder)
 	Prepared() map[string]state.PreparationStatus

@@ -12,7 +12,7 @@ import (
 
 	"github.com/drover-io/drover/internal/proc"
 	"github.com/drover-io/drover/runtime/containerd/companion"
-	"github.com/drover-io/drover/state/nodeattr"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/upgrade"
 )
 
@@ -37,7 +37,7 @@ func (o *outdatedHelpers) find() {
 	o.byPID = found
 }
 
-// allocs forgets the helpers that have exited, and returns the value of nodeattr.OutdatedAllocs.
+// allocs forgets the helpers that have exited, and returns the value of state.AttrOutdatedAllocs.
 func (o *outdatedHelpers) allocs() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -45,7 +45,7 @@ func (o *outdatedHelpers) allocs() string {
 	var ids []string
 	for pid, id := range o.byPID {
 		if helperAlloc(pid) == id {
-			ids = append(ids, nodeattr.ShortID(id))
+			ids = append(ids, state.ShortAllocID(id))
 		} else {
 			delete(o.byPID, pid)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api/appview"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // Application is a stack, a Git source or a job, with its jobs. Filters can read its exported fields.
@@ -55,7 +55,7 @@ func All(snap *state.Snapshot, namespace string) []*Application {
 		get(src.Namespace, src.Name, true)
 	}
 	for j := range snap.JobsByPrefix(namespace, "") {
-		if jobcondition.IsRun(j) {
+		if status.IsRun(j) {
 			continue
 		}
 		owner := ownerOf(snap, j)
@@ -106,7 +106,7 @@ func idOf(snap *state.Snapshot, namespace, name string, isStack bool) string {
 func ownerOf(snap *state.Snapshot, j *state.Job) *state.Job {
 	for j != nil {
 		switch {
-		case jobcondition.IsRun(j):
+		case status.IsRun(j):
 			j = snap.Job(j.Namespace, j.ParentID)
 		case j.ScheduleOf != "":
 			j = snap.Job(j.Namespace, j.ScheduleOf)

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/api/appview"
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // View adds the processes, commands and volumes to the entry of an application.
@@ -191,14 +191,14 @@ func commandOf(name string, g *state.TaskGroup) appview.ApplicationCommand {
 
 // lastRun returns the newest run of a job, or nil.
 func (r *Reader) lastRun(j *state.Job) *appview.ApplicationRun {
-	runs := jobcondition.RunsOf(r.Snap, j)
+	runs := status.RunsOf(r.Snap, j)
 	run, result := runs.LastFinished, "succeeded"
 	switch active := runs.LastActive; {
 	case active != nil && (run == nil || active.CreateIndex > run.CreateIndex):
 		run, result = active, "running"
 	case run == nil:
 		return nil
-	case jobcondition.Interruption(r.Snap, run) != "", jobcondition.Of(r.Snap, run).Code == state.JobHasFailed:
+	case status.Interruption(r.Snap, run) != "", status.OfJob(r.Snap, run).Code == state.JobHasFailed:
 		result = "failed"
 	case run.Stop:
 		result = "stopped"

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 // Reader derives the views of the applications in a snapshot.
@@ -74,7 +74,7 @@ func (r *Reader) Item(a *Application, mayReadJobs bool) appview.ApplicationListI
 			continue
 		}
 
-		c := jobcondition.Of(r.Snap, j)
+		c := status.OfJob(r.Snap, j)
 		if r.isDownAfterFailure(j) {
 			c.Code, c.Severity = state.JobIsDown, state.JobSeverityError
 		}

@@ -6,9 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // CatalogWarnings returns what a job expects of the Consul-compatible catalog and will not get.
@@ -29,7 +28,7 @@ func CatalogWarnings(snap *state.Snapshot, job *state.Job) (warnings []string) {
 			if isRouted(tags) && isHidden(snap, job.Namespace, &s) {
 				add("service %q has router tags, but the Consul catalog does not show namespace %q without a token; "+
 					"if Traefik or Fabio should route to it, add the namespace to the policy %s or give the proxy a "+
-					"token (the built-in ingress needs neither)", s.Name, job.Namespace, acl.PolicyCatalog)
+					"token (the built-in ingress needs neither)", s.Name, job.Namespace, auth.PolicyCatalog)
 			}
 		}
 		for _, port := range catalogPortsOf(snap, job, g) {
@@ -61,14 +60,14 @@ func isRouted(tags []string) (routed bool) {
 // isHidden reports whether the catalog hides a service from a proxy. The built-in ingress reads the same tags, so this
 // matters only if the service is meant for Consul or the catalog has clients.
 func isHidden(snap *state.Snapshot, namespace string, s *state.Service) bool {
-	if slices.Contains(acl.CatalogNamespaces(snap), namespace) {
+	if slices.Contains(auth.CatalogNamespaces(snap), namespace) {
 		return false
 	}
 	if s.Provider == "consul" {
 		return true
 	}
 	for n := range snap.Nodes() {
-		if n.Attributes[nodeattr.CatalogUsed] != "" {
+		if n.Attributes[state.AttrCatalogUsed] != "" {
 			return true
 		}
 	}
@@ -82,7 +81,7 @@ func catalogPortsOf(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) (p
 	}
 	for _, p := range g.Networks[0].ReservedPorts {
 		for n := range snap.Nodes() {
-			if slices.Contains(strings.Split(n.Attributes[nodeattr.CatalogPorts], ","), strconv.Itoa(p.Value)) {
+			if slices.Contains(strings.Split(n.Attributes[state.AttrCatalogPorts], ","), strconv.Itoa(p.Value)) {
 				ports = append(ports, p.Value)
 				break
 			}

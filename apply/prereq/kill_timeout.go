@@ -9,7 +9,6 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // kindKillTimeout is a kind of its own, because other node settings explain why a job cannot be placed.
@@ -27,7 +26,7 @@ func (c *checker) checkKillTimeouts(demands []*demand) {
 		}
 
 		for _, n := range d.Nodes {
-			if limit, err := time.ParseDuration(n.Attributes[nodeattr.MaxKillTimeout]); err == nil && limit < longest {
+			if limit, err := time.ParseDuration(n.Attributes[state.AttrMaxKillTimeout]); err == nil && limit < longest {
 				needed, jobs, nodes[n.Name] = max(needed, longest), addJob(jobs, d.job), true
 			}
 		}

@@ -5,11 +5,10 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func TestKillTimeout(t *testing.T) {
-	snap := cluster(t, func(n *state.Node) { n.Attributes[nodeattr.MaxKillTimeout] = "30s" })
+	snap := cluster(t, func(n *state.Node) { n.Attributes[state.AttrMaxKillTimeout] = "30s" })
 	var jobs []*state.Job
 	for id, timeout := range map[string]time.Duration{"a": 30 * time.Second, "b": time.Hour, "c": time.Minute} {
 		j := job(t, id, "", "", "")

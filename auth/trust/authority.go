@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/pinned"
+	"github.com/drover-io/drover/api/pinned"
 )
 
 // Authority is a cluster's certificate authority (CA). It signs the certificates of the cluster's members.

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/pinned"
+	"github.com/drover-io/drover/api/pinned"
 )
 
 // Lifetimes of the certificates that agents present to users. Unlike agents, browsers check dates and host names.

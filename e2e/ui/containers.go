@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // registry is a simulated registry that has every tag.
@@ -66,7 +65,7 @@ func (containers) Name() string { return "containerd" }
 // Fingerprint also reports a certificate file for *.example.com, because a simulated node has no ingress to do that.
 func (d containers) Fingerprint(ctx context.Context) runtime.Fingerprint {
 	f := d.Driver.Fingerprint(ctx)
-	f.Attributes[nodeattr.Certificates] = nodeattr.CertificateSet{"*.example.com": math.MaxInt32}.Encode()
+	f.Attributes[state.AttrCertificates] = state.CertificateSet{"*.example.com": math.MaxInt32}.Encode()
 	return f
 }
 

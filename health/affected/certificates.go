@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // routeIndex holds the jobs that have ingress routes.
@@ -60,7 +59,7 @@ func SecureHosts(snap *state.Snapshot, visible func(namespace string) bool, date
 // SecureHostsOf is like SecureHosts for a caller that has already listed the routes.
 func SecureHostsOf(snap *state.Snapshot, routes []state.IngressRoute, visible func(namespace string) bool,
 	date int64) (hosts []SecureHost) {
-	readFiles := sync.OnceValues(func() (nodeattr.CertificateSet, bool) { return certificateFiles(snap) })
+	readFiles := sync.OnceValues(func() (state.CertificateSet, bool) { return certificateFiles(snap) })
 	for _, r := range routes {
 		if !visible(r.Namespace) {
 			continue
@@ -83,11 +82,11 @@ func SecureHostsOf(snap *state.Snapshot, routes []state.IngressRoute, visible fu
 }
 
 // certificateFiles returns the names in the files of the nodes that are up, and whether all those nodes report them.
-func certificateFiles(snap *state.Snapshot) (names nodeattr.CertificateSet, complete bool) {
-	names = nodeattr.CertificateSet{}
+func certificateFiles(snap *state.Snapshot) (names state.CertificateSet, complete bool) {
+	names = state.CertificateSet{}
 	for n := range snap.Nodes() {
 		if n.Status != state.NodeStatusDown {
-			names.Merge(n.Attributes[nodeattr.Certificates])
+			names.Merge(n.Attributes[state.AttrCertificates])
 		}
 	}
 	return names, !names.RemoveUnknown()

@@ -6,7 +6,6 @@ import (
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 func inDefault(namespace string) bool { return namespace == state.NamespaceDefault }
@@ -93,7 +92,7 @@ func TestSecureHosts(t *testing.T) {
 
 	manual := st.All(route(""), func(c *st.Cluster) { c.Job.TaskGroups[0].Services[0].Ingress.Redirect = true })
 	file := func(c *st.Cluster) {
-		c.Node("a").Attributes = map[string]string{nodeattr.Certificates: nodeattr.CertificateSet{"a.example.com": 1e9}.Encode()}
+		c.Node("a").Attributes = map[string]string{state.AttrCertificates: state.CertificateSet{"a.example.com": 1e9}.Encode()}
 	}
 	down := func(c *st.Cluster) { c.Node("a").Status = state.NodeStatusDown }
 	st.Check(t, st.All(base, manual), result, st.Cases[string]{

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api/imageshare"
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/netguard"
 )
 
 // pullFirstCopy pulls an image as the task in the order would.

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 	"github.com/drover-io/drover/jobspecs/sops"
 )
 

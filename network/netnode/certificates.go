@@ -14,7 +14,7 @@ import (
 
 	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/ingress/proxy"
-	"github.com/drover-io/drover/state/nodeattr"
+	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -119,11 +119,11 @@ func (c *fileCerts) pairs() (all []proxy.Pair) {
 }
 
 // names returns the host names of the usable certificates.
-func (c *fileCerts) names() nodeattr.CertificateSet {
+func (c *fileCerts) names() state.CertificateSet {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	names := nodeattr.CertificateSet{}
+	names := state.CertificateSet{}
 	for _, cert := range c.loaded {
 		if cert.leaf != nil {
 			names.Add(cert.leaf)

@@ -26,7 +26,6 @@ import (
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 const (
@@ -148,11 +147,11 @@ func (e *Edge) Describe(n *state.Node) {
 		reserved = append(reserved, r.Port.String())
 	}
 	if len(reserved) > 0 {
-		n.Attributes[nodeattr.ForeignPorts] = strings.Join(reserved, ",")
+		n.Attributes[state.AttrForeignPorts] = strings.Join(reserved, ",")
 	}
 
 	if names := e.certs.names(); len(names) > 0 {
-		n.Attributes[nodeattr.Certificates] = names.Encode()
+		n.Attributes[state.AttrCertificates] = names.Encode()
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/drover-io/drover/internal/netguard"
+	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state/sources"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/netguard"
 )
 
 // order is the input of the download process.

@@ -10,10 +10,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
+	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state"
 )
 

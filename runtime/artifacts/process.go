@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/netguard"
 )
 
 // Command is the subcommand that makes the agent's binary call Main.

@@ -24,11 +24,11 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/api/imageshare"
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/runtime/netguard"
 )
 
 // retryPolicy controls the retries of a failed pull.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
+	"github.com/drover-io/drover/runtime/netguard"
 )
 
 // PullConfig configures image pulls. The zero value pulls anonymously from each image's own registry.

@@ -21,10 +21,10 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/netguard"
 )
 
 // TestRegistries tests pulls from registries that misbehave in known ways.

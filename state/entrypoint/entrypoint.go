@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // The names and ports of the built-in entry points.

@@ -3,7 +3,7 @@ package entrypoint
 import (
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 const scopePrefix = "drover.entrypoint-scope="

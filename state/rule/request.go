@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // request is an HTTP request as matchers see it. Expensive fields are computed on first use.

@@ -11,7 +11,7 @@ import (
 	"hash"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Checksum is the expected checksum of a file.

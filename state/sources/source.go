@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // Kind specifies how a source is fetched.

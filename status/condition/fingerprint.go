@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // fingerprintKinds returns the kinds that a node also reports in its fingerprint, where constraints and the overview
@@ -19,7 +18,7 @@ func fingerprintKinds() []Kind {
 		},
 		{Code: state.ConditionDNSFailing, Attribute: state.AttrNamesFault, Summary: "does not resolve service names"},
 		{Code: state.ConditionIngressFailing, Attribute: state.AttrNoIngress, Summary: "does not serve all routes"},
-		{Code: state.ConditionCatalogFailing, Attribute: nodeattr.CatalogFault, Summary: "cannot serve the catalog"},
+		{Code: state.ConditionCatalogFailing, Attribute: state.AttrCatalogFault, Summary: "cannot serve the catalog"},
 		{Code: state.ConditionPathMTUTooLow, Attribute: state.AttrPathPeer, Summary: "loses large packets to a node"},
 		{
 			Code: state.ConditionShareFailing, Attribute: state.AttrShareProblem, Summary: "cannot use a network share",

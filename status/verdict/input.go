@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/failfast"
-	"github.com/drover-io/drover/status/jobcondition"
 )
 
 // Goal is the state in which a job's verdict is state.VerdictSucceeded.
@@ -50,7 +50,7 @@ type Explainer func(snap *state.Snapshot, namespace, jobID string, now int64) *s
 // Of returns the verdict on the current version of a job at the cluster time now.
 func Of(snap *state.Snapshot, j *state.Job, now int64, explain Explainer, q Query) state.Verdict {
 	in := Input{
-		Job: j, Status: snap.JobStatus(j), Condition: jobcondition.Of(snap, j),
+		Job: j, Status: snap.JobStatus(j), Condition: status.OfJob(snap, j),
 		Version: func(v uint64) *state.Job { return snap.JobVersion(j.Namespace, j.ID, v) },
 	}
 	in.Reschedules = func(id string) bool {

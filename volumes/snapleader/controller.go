@@ -16,7 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
@@ -162,7 +162,7 @@ func (c *Restorer) step(ctx context.Context, snap *state.Snapshot,
 		next.Phase, next.Problem = state.RestoreCanceled, "the cluster's state was restored from a backup"
 	case r.Phase == state.RestorePreparing && failed != nil:
 		next.Phase = state.RestoreCanceled
-		next.Problem = "the reverted version cannot start: " + jobcondition.DescribePreparation(snap, failed)
+		next.Problem = "the reverted version cannot start: " + status.DescribePreparation(snap, failed)
 	case r.Phase == state.RestorePreparing && unready:
 	case r.Phase == state.RestorePreparing:
 		next.Phase, err = state.RestoreStopping, c.check(ctx, snap, r)

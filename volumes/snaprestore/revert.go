@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // Revert is the part of one job in a revert with data.
@@ -152,7 +151,7 @@ func (r Revert) job(snap *state.Snapshot) state.RevertedJob {
 	newest := map[string]*state.Alloc{}
 	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
 		n, other := snap.Node(a.NodeID), newest[a.TaskGroup]
-		prepares := n != nil && n.Status == state.NodeStatusReady && n.Attributes[nodeattr.Prepares] != ""
+		prepares := n != nil && n.Status == state.NodeStatusReady && n.Attributes[state.AttrPrepares] != ""
 		if prepares && !a.TerminalDesired() && (other == nil || a.CreateIndex > other.CreateIndex) {
 			newest[a.TaskGroup] = a
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/state"
 )
@@ -79,7 +79,7 @@ func build(prev *Catalog, snap *state.Snapshot, servers []gossip.Tags) *Catalog 
 	}
 	c := &Catalog{level: snap.Level(), servers: servers, services: map[state.ServiceKey]*api.CatalogService{},
 		header: api.CatalogUpdate{Epoch: snap.Epoch(), Generation: snap.Generation(), Index: snap.Index(),
-			ACLIndex: snap.ACLIndex(), Namespaces: acl.CatalogNamespaces(snap)}}
+			ACLIndex: snap.ACLIndex(), Namespaces: auth.CatalogNamespaces(snap)}}
 	since := prev.header.Index
 	for row := range snap.ServiceNames("*", "") {
 		key := state.ServiceKey{Namespace: row.Namespace, Name: row.Name}

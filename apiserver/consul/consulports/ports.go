@@ -19,7 +19,7 @@ import (
 
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/state/nodeattr"
+	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -210,13 +210,13 @@ func (p *Ports) Fault() string { return p.status.Load().fault }
 // Describe adds the status of the ports to a node's attributes.
 func (p *Ports) Describe(attributes map[string]string) {
 	s := p.status.Load()
-	for key, value := range map[string]string{nodeattr.CatalogPorts: s.open, nodeattr.CatalogProblem: s.problem,
-		nodeattr.CatalogFault: s.fault} {
+	for key, value := range map[string]string{state.AttrCatalogPorts: s.open, state.AttrCatalogProblem: s.problem,
+		state.AttrCatalogFault: s.fault} {
 		if value != "" {
 			attributes[key] = value
 		}
 	}
 	if p.used.Load() {
-		attributes[nodeattr.CatalogUsed] = "true"
+		attributes[state.AttrCatalogUsed] = "true"
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/apply/git/gitapply"
 	"github.com/drover-io/drover/apply/git/gitfetch"
 	"github.com/drover-io/drover/apply/git/stacksource"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -96,7 +96,7 @@ func (w *worker) open(snap *state.Snapshot, src *state.StackSource) (gitfetch.Re
 	case s.Policy == "":
 		err = errors.New("the namespace of the delegated policy was deleted, or a restore has brought back this " +
 			"source without a policy; follow again with --policy")
-	case acl.Policy(snap, s.Policy) == nil:
+	case auth.Policy(snap, s.Policy) == nil:
 		err = fmt.Errorf("the delegated policy %q does not exist; create it, or follow again with --policy", s.Policy)
 	}
 

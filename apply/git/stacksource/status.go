@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/verdict"
 )
 
@@ -116,7 +116,7 @@ func (m *member) crashes(snap *state.Snapshot) bool {
 	for a := range snap.AllocsByJob(m.current.Namespace, m.id) {
 		isCurrent := a.JobVersion == m.current.Version && !a.TerminalClient()
 		if isCurrent && a.TaskStates.Restarts() >= crashLoopRestarts &&
-			jobcondition.FaultOf(a) == state.AllocTaskFailed {
+			status.FaultOf(a) == state.AllocTaskFailed {
 			return true
 		}
 	}

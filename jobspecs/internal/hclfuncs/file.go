@@ -16,8 +16,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 )
 
 // maxFiles limits the number of entries that fileset visits.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 	"github.com/drover-io/drover/volumes/locality"
 )
@@ -217,7 +217,7 @@ func (c *collector) newest(j *state.Job) map[order.Slot]*state.Alloc {
 		return last
 	}
 	for a := range c.snap.AllocsByJob(j.Namespace, j.ID) {
-		if !isStoppedOutcome && !c.snap.WantsSlot(j, a) && !jobcondition.StoppedEarly(c.snap, j, a) {
+		if !isStoppedOutcome && !c.snap.WantsSlot(j, a) && !status.StoppedEarly(c.snap, j, a) {
 			continue
 		}
 		k := order.SlotOf(a)
@@ -249,7 +249,7 @@ func (c *collector) locatesServiceData(j *state.Job) bool {
 	}
 
 	parent := c.snap.Job(j.Namespace, j.ParentID)
-	return parent != nil && c.withData(parent)[jobcondition.OneOffAlloc(c.snap, j)]
+	return parent != nil && c.withData(parent)[status.OneOffAlloc(c.snap, j)]
 }
 
 // collectOrphans collects the terminal allocations of a deleted job. Those that were stopped at feature level 4 or
@@ -293,5 +293,5 @@ func (c *collector) precedesUnstarted(a, next *state.Alloc) bool {
 
 	g := c.snap.JobGroupOf(next).Group
 	renders := g != nil && slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return len(t.Templates) > 0 })
-	return renders && !jobcondition.MainStarted(c.snap, next) && (a.HasStarted() || a.MustMigrate())
+	return renders && !status.MainStarted(c.snap, next) && (a.HasStarted() || a.MustMigrate())
 }

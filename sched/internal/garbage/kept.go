@@ -6,8 +6,8 @@ import (
 
 	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/condition"
-	"github.com/drover-io/drover/status/jobcondition"
 	"github.com/drover-io/drover/status/order"
 	"github.com/drover-io/drover/volumes/locality"
 )
@@ -50,7 +50,7 @@ func (c *collector) withoutAwaited(jobs []state.JobKey) []state.JobKey {
 
 // isOutcome reports whether a finished job is a result that nothing has superseded.
 func (c *collector) isOutcome(j *state.Job) bool {
-	if !jobcondition.IsRun(j) {
+	if !status.IsRun(j) {
 		return !c.forced && c.isUnresolvedFailure(j) && c.keptFailures()[j]
 	}
 
@@ -70,7 +70,7 @@ func (c *collector) isOutcome(j *state.Job) bool {
 
 // outcomeRun returns the run that a job keeps regardless of its age, or nil.
 func (c *collector) outcomeRun(parent *state.Job) *state.Job {
-	runs := jobcondition.RunsOf(c.snap, parent)
+	runs := status.RunsOf(c.snap, parent)
 	switch last := runs.LastFinished; {
 	case last == nil:
 	case parent.Periodic != nil:
@@ -93,17 +93,17 @@ func (c *collector) affectsHealth(parent, last *state.Job) bool {
 			return true
 		}
 	}
-	return c.hasFailed(last) || jobcondition.Interruption(c.snap, last) != "" ||
+	return c.hasFailed(last) || status.Interruption(c.snap, last) != "" ||
 		health.ExcusesSkippedRuns(c.snap, parent, last)
 }
 
 func (c *collector) hasFailed(j *state.Job) bool {
-	return jobcondition.Of(c.snap, j).Code == state.JobHasFailed
+	return status.OfJob(c.snap, j).Code == state.JobHasFailed
 }
 
 // isUnresolvedFailure reports whether a batch job has failed, and no user has said when to delete it.
 func (c *collector) isUnresolvedFailure(j *state.Job) bool {
-	return j.Type == state.JobTypeBatch && j.KeepFor == 0 && !j.StartsRuns() && !jobcondition.IsRun(j) && c.hasFailed(j)
+	return j.Type == state.JobTypeBatch && j.KeepFor == 0 && !j.StartsRuns() && !status.IsRun(j) && c.hasFailed(j)
 }
 
 // keptFailures returns the newest unresolved failures of each namespace.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // The simulated nodes keep no state: each step derives their next reports from their last ones. A node that is down is
@@ -21,7 +20,7 @@ func newNode(i, units int) *state.Node {
 	return &state.Node{
 		ID: name, Name: name, Datacenter: "dc1", NodePool: "default", PeerAddr: name + ":4647",
 		HostIP:     fmt.Sprintf("10.0.0.%d", i+1),
-		Attributes: map[string]string{"kernel.name": "linux", nodeattr.Prepares: "true"},
+		Attributes: map[string]string{"kernel.name": "linux", state.AttrPrepares: "true"},
 		Drivers:    map[string]state.DriverInfo{"containerd": {Detected: true, Healthy: true}},
 		Resources: state.NodeResources{
 			CPU: 4000, MemoryMB: units*unitMB + unitMB/3, DiskMB: 10000, MinDynamicPort: 20000, MaxDynamicPort: 20099,

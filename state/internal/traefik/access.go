@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
 	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // KeyRestrictsAccess reports whether the key of an unrecognized tag looks like an attempt to restrict access.

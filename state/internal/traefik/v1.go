@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/stabletext"
 )
 
 // TranslateV1 returns the current equivalent of a Traefik v1 option: its section, which is "services", "routers" or

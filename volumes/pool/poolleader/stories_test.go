@@ -10,7 +10,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // Groups for world.run, in which a semicolon ends a line.
@@ -138,7 +137,7 @@ func TestMoveWaitsUntilItsTargetIsPrepared(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, "a")
 			w.run("db", plain)
-			w.join("b", func(n *state.Node) { n.Attributes[nodeattr.Prepares] = "true" })
+			w.join("b", func(n *state.Node) { n.Attributes[state.AttrPrepares] = "true" })
 			w.settle()
 			respond := func(status state.PreparationStatus) {
 				rows := slices.Collect(w.snap().PreparationsOn("b"))

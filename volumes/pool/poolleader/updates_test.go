@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // newUpdateWorld runs a singleton with a replicated volume on node a, and returns a function that updates it.
 func newUpdateWorld(t *testing.T, strategy string) (w *world, update func(...func(*state.Job))) {
 	w = newWorld(t)
-	prepares := func(n *state.Node) { n.Attributes[nodeattr.Prepares] = "true" }
+	prepares := func(n *state.Node) { n.Attributes[state.AttrPrepares] = "true" }
 	register := func(image string, changes ...func(*state.Job)) {
 		j := w.job("db", `singleton = true; update { `+strategy+` }
 			volume "v" {; source = "pg"; capacity = 100; replicas = 1; failover_after = "0s"; }`)

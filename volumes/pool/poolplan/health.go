@@ -10,7 +10,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/jobcondition"
+	"github.com/drover-io/drover/status"
 )
 
 const (
@@ -221,7 +221,7 @@ func (i inspector) inspectMove() {
 	move, last := i.v.Pool.Move, i.v.Pool.LastMove
 	if move != nil {
 		if row := i.failedPreparation(); row != nil {
-			i.warn("volume cannot move yet", wording.Sentence(jobcondition.DescribePreparation(i.snap, row)))
+			i.warn("volume cannot move yet", wording.Sentence(status.DescribePreparation(i.snap, row)))
 		} else if time.Duration(i.date()-move.Started) > slowMove {
 			i.warn("volume is still moving", fmt.Sprintf("The move to node %s is waiting for %s.", i.nodeName(move.To),
 				i.moveWaitsFor()))

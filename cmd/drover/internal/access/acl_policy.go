@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -107,7 +107,7 @@ func warnAboutPolicy(ctx context.Context, a *cli.App, c *api.Client, p *state.AC
 	if stored, _, err := c.ACLPolicy(ctx, p.Name, api.QueryOptions{}); err == nil { // an update keeps the semantics
 		p = &stored.ACLPolicy
 	}
-	for _, warning := range acl.NomadWarnings(p) {
+	for _, warning := range auth.NomadWarnings(p) {
 		fmt.Fprintln(a.Err, "Warning:", warning)
 	}
 }

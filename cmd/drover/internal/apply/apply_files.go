@@ -13,8 +13,8 @@ import (
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 	"github.com/drover-io/drover/jobspecs/kubernetes"
 	"github.com/drover-io/drover/state"
 )

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
 

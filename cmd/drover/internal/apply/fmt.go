@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 )
 
 // fmtOptions holds the flags of `fmt`.

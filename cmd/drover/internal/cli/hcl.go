@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
 
-	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 )
 
 // StringAttributes decodes a block whose attributes are all strings.

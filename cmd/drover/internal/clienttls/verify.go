@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/pinned"
 	"github.com/drover-io/drover/auth/trust"
-	"github.com/drover-io/drover/internal/pinned"
 )
 
 // Verifier checks the certificates of a cluster's agents. Set its fields before the first connection.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/acl"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -22,7 +22,7 @@ type nomadPolicy struct {
 	JobACL                   state.JobACL
 
 	parsed   *state.ACLPolicy // nil if err is set
-	rights   acl.Rights       // what parsed grants
+	rights   auth.Rights      // what parsed grants
 	warnings jobspecs.Diagnostics
 	err      error
 }
@@ -82,7 +82,7 @@ func (p *nomadPolicy) parse() {
 		return
 	}
 	p.parsed.Semantics = state.SemanticsNomad
-	p.rights = *acl.Of(p.parsed)
+	p.rights = *auth.RightsOf(p.parsed)
 }
 
 // attachedTo reports whether the policy applies to tasks of a job.
@@ -97,7 +97,7 @@ func (m *migration) policyName(ctx context.Context, name string, all []nomadPoli
 	if err != nil && endsRun(ctx, err) { // the step reports other errors
 		return "", err
 	}
-	taken := name == state.PolicyAnonymous || name == acl.PolicyCatalog || err == nil && stored.BuiltIn
+	taken := name == state.PolicyAnonymous || name == auth.PolicyCatalog || err == nil && stored.BuiltIn
 	for taken {
 		name = "nomad-" + name
 		taken = slices.ContainsFunc(all, func(p nomadPolicy) bool { return p.Name == name })
@@ -114,7 +114,7 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 	if p.JobACL != (state.JobACL{}) {
 		want.JobACL = &p.JobACL
 	}
-	if p.Name == state.PolicyAnonymous || p.Name == acl.PolicyCatalog {
+	if p.Name == state.PolicyAnonymous || p.Name == auth.PolicyCatalog {
 		o.note("it is named %s in Drover, so requests without a token get no permissions from it", want.Name)
 	} else if want.Name != p.Name {
 		o.note("it is named %s in Drover, which has a built-in policy %s", want.Name, p.Name)
@@ -125,7 +125,7 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 	if err := want.Validate(); err != nil {
 		return nil, err
 	}
-	for _, gain := range acl.GainsOverNomad(&want) {
+	for _, gain := range auth.GainsOverNomad(&want) {
 		o.note("%s", gain)
 	}
 

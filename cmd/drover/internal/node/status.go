@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/nodeattr"
 )
 
 // StatusOptions selects how much detail is printed about nodes.
@@ -267,7 +266,7 @@ func writeNode(w io.Writer, n *api.NodeView, o StatusOptions) error {
 	if reason := n.Attributes[state.AttrNoIngress]; reason != "" {
 		fmt.Fprintf(w, "\nIngress is not fully available on this node: %s.\n", reason)
 	}
-	if reason := n.Attributes[nodeattr.CatalogProblem]; reason != "" {
+	if reason := n.Attributes[state.AttrCatalogProblem]; reason != "" {
 		fmt.Fprintf(w, "\nThe Consul catalog is not fully available on this node: %s.\n", reason)
 	}
 	fmt.Fprintln(w, "\nDrivers")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 	"github.com/drover-io/drover/state"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/jobspecs/hcltext"
 	"github.com/drover-io/drover/state"
 )
 

@@ -1,0 +1,94 @@
+package auth
+
+import (
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// PolicyManagement is the built-in policy that allows everything.
+const PolicyManagement = "management"
+
+// BuiltInPolicies returns the policies that every cluster has, sorted by name. They cannot be modified.
+func BuiltInPolicies() []*state.ACLPolicy {
+	const read, write = state.AccessRead, state.AccessWrite
+	allNamespaces := func(access string, extra ...api.Capability) []state.NamespaceRule {
+		rule := state.NamespaceRule{Name: "*", Access: access}
+		for _, c := range extra {
+			rule.Capabilities = append(rule.Capabilities, string(c))
+		}
+		return []state.NamespaceRule{rule}
+	}
+	// it can run raw_exec jobs, so withholding this would protect nothing
+	developer := allNamespaces(write, api.CapAllocNodeExec)
+	developer[0].Variables = []state.VariableRule{{Path: "*",
+		Capabilities: []string{state.VariableList, state.VariableWrite}}}
+	return []*state.ACLPolicy{
+		{
+			Name: state.PolicyCI, Description: "deploys containers that have no access to the nodes; for CI pipelines",
+			Namespaces: allNamespaces(read, api.CapDeployContainers, api.CapReadLogs, api.CapCSIMountVolume),
+			Node:       read, Image: read, Volume: read,
+		},
+		{
+			Name: "deployer", Description: "runs any job, even as root on the nodes, unless its namespace forbids that",
+			Namespaces: allNamespaces(read, api.CapSubmitJob, api.CapDispatchJob, api.CapAllocLifecycle,
+				api.CapReadLogs, api.CapCSIMountVolume),
+			Node: read, Image: write, Volume: read,
+		},
+		{
+			Name:        "developer",
+			Description: "runs jobs, has exec and file access to tasks, and writes but cannot read variables",
+			Namespaces:  developer, Node: read, Agent: read, Image: write, Volume: read,
+		},
+		{Name: PolicyManagement, Description: "has full access, including ACL management"},
+		{
+			Name: "monitor", Description: "reads metrics and the status of nodes and jobs",
+			Namespaces: allNamespaces(read), Node: read, Agent: read, Operator: read,
+		},
+		{
+			Name: "operator", Description: "manages nodes, servers and storage, and reads jobs",
+			Namespaces: allNamespaces(read, api.CapAllocLifecycle, api.CapReadLogs),
+			Node:       write, Agent: write, Operator: write, Image: write, Volume: write,
+		},
+		{
+			Name: "viewer", Description: "has read-only access to everything except task files and variables",
+			Namespaces: allNamespaces(read, api.CapReadLogs), Node: read, Agent: read, Operator: read, Image: read,
+			Volume: read,
+		},
+	}
+}
+
+// Policy returns the built-in or user-defined policy with the given name, or nil.
+func Policy(snap *state.Snapshot, name string) *state.ACLPolicy {
+	if name == state.PolicyCI && snap.ACLPolicy(name) != nil { // it was stored before the name was reserved
+		return snap.ACLPolicy(name)
+	}
+	if p := builtIn(name); p != nil {
+		return p
+	}
+	if api.PolicyScope(name) != "" {
+		return scopedPolicy(snap, name)
+	}
+	return snap.ACLPolicy(name)
+}
+
+// builtIn returns the built-in policy with the given name, or nil.
+func builtIn(name string) *state.ACLPolicy {
+	for _, p := range BuiltInPolicies() {
+		if p.Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// PoliciesWith returns the names of the built-in policies that grant c, other than management.
+func PoliciesWith(c api.Capability) (names []string) {
+	for _, p := range BuiltInPolicies() {
+		if p.Name != PolicyManagement && compile(slices.Values([]*state.ACLPolicy{p})).Somewhere(c) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
