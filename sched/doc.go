@@ -53,7 +53,7 @@
 //  1. Write a decider below internal, and export it in deciders.go. It must return no command once the state has
 //     converged, and none above the cluster's feature level. Voluntary stops belong in Reconcile, behind mayStop.
 //  2. List it in steps (agent/server/schedule.go) and above. A controller that does I/O or has its own interval gets a
-//     loop like that in agent/server/relays.go instead. Start the loop in agent/server/leader.go, and pass the result
+//     loop like that in network/netleader/relays.go instead. Start the loop in agent/server/leader.go, and pass the result
 //     of every attempt to term.observe, which raises a condition.
 //
 // Test each of these with a story in testdata (go test ./sched -run Stories -rewrite), and a loop in agent/agenttest.

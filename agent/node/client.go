@@ -99,7 +99,7 @@ type Client struct {
 	backups       *backupnode.Backups
 	pods          *netnode.Pods // nil on simulated nodes
 	edge          *netnode.Edge // nil if the node runs no containers
-	table         *Table
+	table         *netnode.Table
 	routing       routing
 	logsRestored  chan struct{} // closed by copyLogs
 	logForwarder  *logexport.Forwarder
@@ -127,7 +127,7 @@ type Client struct {
 	outdated outdatedHelpers
 	networks networkAddresses
 
-	floatingIPErr atomic.Value // a string; see floatingIPProblem
+	floatingIPHolder netnode.FloatingIP
 
 	redactor atomic.Pointer[runtime.Runner] // same as runner; drivers may log before it is set
 }

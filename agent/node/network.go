@@ -94,9 +94,9 @@ func (c *Client) NamesProblem() string {
 // routes.
 func (c *Client) IngressProblem() string {
 	if c.edge == nil {
-		return c.floatingIPProblem()
+		return c.floatingIPHolder.Problem()
 	}
-	return cmp.Or(c.floatingIPProblem(), c.edge.WebProblem(), c.edge.CertProblem())
+	return cmp.Or(c.floatingIPHolder.Problem(), c.edge.WebProblem(), c.edge.CertProblem())
 }
 
 // FreePodRange returns an unused pod address range for a cluster that is created on this node.

@@ -5,18 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/network/netnode"
 )
 
 // PingNode pings another node's address in the pod network until it replies or ctx is done. The node's kernel replies
 // even while its agent is down. An error means that this node cannot send the pings. It is safe for concurrent use.
 func (c *Client) PingNode(ctx context.Context, nodeID string) (replied bool, err error) {
-	peer := netNode(c.NetTable(), nodeID)
+	peer := netnode.FindNode(c.NetTable(), nodeID)
 	if peer == nil || peer.MTU == 0 || nodeID == c.cfg.NodeID {
 		return false, fmt.Errorf("ping node %s: it is not a peer in the pod network", nodeID)
 	}
@@ -50,7 +49,7 @@ func (c *Client) FindNode(ctx context.Context, nodeID string) (replied bool, err
 		return true, nil
 	}
 
-	peer := netNode(c.NetTable(), nodeID)
+	peer := netnode.FindNode(c.NetTable(), nodeID)
 	return false, inconclusive(cmp.Or(err, endpointErr), peer != nil && peer.Key != "", uptime)
 }
 
@@ -68,7 +67,7 @@ func inconclusive(err error, peerHasKey bool, uptime time.Duration) error {
 // checkEndpoint returns an error if WireGuard does not know where to send the packets for a node, and then also
 // how long the link has been up.
 func (c *Client) checkEndpoint(nodeID string) (uptime time.Duration, err error) {
-	peer := netNode(c.NetTable(), nodeID)
+	peer := netnode.FindNode(c.NetTable(), nodeID)
 	if c.pods == nil || peer == nil {
 		return 0, nil
 	}
@@ -82,15 +81,4 @@ func (c *Client) checkEndpoint(nodeID string) (uptime time.Duration, err error) 
 		return n.WireGuardUptime(), fmt.Errorf("node %s: %w", peer.Name, errNoHandshake)
 	}
 	return 0, err
-}
-
-// netNode returns the node with an ID, or nil. t may be nil.
-func netNode(t *state.NetTable, id string) *state.NetNode {
-	if t == nil {
-		return nil
-	}
-	if i := slices.IndexFunc(t.Nodes, func(n state.NetNode) bool { return n.ID == id }); i >= 0 {
-		return &t.Nodes[i]
-	}
-	return nil
 }

@@ -73,7 +73,7 @@ func (c *Client) pathLoop(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return
 		}
-		c.table.verify(t, replies, c.hasLeader())
+		c.table.Verify(t, replies, c.hasLeader())
 		if err != nil { // says nothing about the paths; a missing pod network is reported as such
 			c.log.Trace("cannot probe the pod network", "error", err)
 			replies = counts

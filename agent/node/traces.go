@@ -159,8 +159,8 @@ func (c Config) networkTraces() ([]Trace, error) {
 func (c Config) floatingIPs() []netip.Addr {
 	configured, _ := netip.ParseAddr(c.Ingress.Address) // invalid if there is none
 	addrs := []netip.Addr{configured}
-	if k, _ := readTable(filepath.Join(c.DataDir, "client", "services.json.z")); k.Table != nil {
-		for _, n := range k.Table.Nodes {
+	if table := netnode.CachedTable(c.tableFile()); table != nil {
+		for _, n := range table.Nodes {
 			if n.ID == c.NodeID && n.Holds != configured {
 				addrs = append(addrs, n.Holds)
 			}

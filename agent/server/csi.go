@@ -14,11 +14,8 @@ import (
 func (t *term) manageCSIVolumes(ctx context.Context) error {
 	return csileader.Run(ctx, csileader.Config{
 		Store: t.s.store, Term: t.number, Now: t.clock.Now, Dial: t.s.dialController, Open: trust.Open,
-		Log: t.log.Named("csi"),
-		Commit: func(ctx context.Context, cmd state.Command) error {
-			_, _, err := t.s.commit(ctx, cmd)
-			return err
-		},
+		Log:    t.log.Named("csi"),
+		Commit: t.commit,
 	})
 }
 

@@ -116,14 +116,15 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	t.log.Info("cluster leadership acquired", "cluster_id", s.store.Snapshot().ClusterID(), "index",
 		s.store.Snapshot().Index())
 
+	network := t.netController()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.schedule(ctx) })
 	g.Go(func() error { return t.autoscale(ctx) })
 	g.Go(func() error { return t.scaleVertically(ctx) })
 	g.Go(func() error { return t.detector.Run(ctx) })
 	g.Go(func() error { return t.fenceSingletons(ctx) })
-	g.Go(func() error { return t.watchFloatingIPs(ctx, snap.LeadNode()) })
-	g.Go(func() error { return t.manageRelays(ctx) })
+	g.Go(func() error { return network.WatchFloatingIPs(ctx, snap.LeadNode()) })
+	g.Go(func() error { return network.ManageRelays(ctx) })
 	g.Go(func() error { return t.batchReports(ctx) })
 	g.Go(func() error { return t.manageServers(ctx) })
 	g.Go(func() error { return t.manageVolumes(ctx) })
@@ -154,6 +155,12 @@ func (s *Server) lead(ctx context.Context, number uint64) error {
 	if s.raft.IsLeader() && !restored {
 		condition.ObserveWork(ctx, state.ConditionControllerFailing, "run its controllers", err)
 	}
+	return err
+}
+
+// commit is like Server.commit, for the controllers that need no result.
+func (t *term) commit(ctx context.Context, cmd state.Command) error {
+	_, _, err := t.s.commit(ctx, cmd)
 	return err
 }
 

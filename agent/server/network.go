@@ -114,3 +114,11 @@ func (s *Server) hasCurrentState(strict bool) bool {
 	}
 	return s.Replicating() && (!strict || s.raft.CommitIndex() <= s.raft.AppliedIndex())
 }
+
+// netController returns the controller of floating IPs and relays.
+func (t *term) netController() *netleader.Controller {
+	return &netleader.Controller{
+		Snapshot: t.s.store.Snapshot, Term: t.number, Now: t.clock.Now, Location: t.s.cfg.Location(),
+		Commit: t.commit, Observe: t.observe, Dial: t.s.cfg.Dial, Log: t.log,
+	}
+}

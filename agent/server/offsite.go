@@ -25,10 +25,7 @@ func (t *term) newOffsite() *backupleader.Service {
 		Peer: s.peers.To, Gateway: s.cfg.PeerAddr, Dir: s.path(offsiteDir), FencingDelay: backupleader.FencingDelay,
 		Conditions: s.conditions, Orphans: s.orphans, AuditLogs: s.auditLogs, Log: t.log.Named("backup"),
 		Failed: func(operation string) { s.counters.offsiteFailures.WithLabelValues(operation).Inc() },
-		Commit: func(ctx context.Context, cmd state.Command) error {
-			_, _, err := s.commit(ctx, cmd)
-			return err
-		},
+		Commit: t.commit,
 	})
 }
 

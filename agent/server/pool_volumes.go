@@ -92,10 +92,7 @@ func (t *term) takeUpdateSnapshots(ctx context.Context) error {
 		Send: func(ctx context.Context, n *state.Node, req *api.VolumeDataRequest) (*api.VolumeSnapshots, error) {
 			return t.s.peers.To(n.PeerAddr).NodeVolumeSnapshots(ctx, req)
 		},
-		Commit: func(ctx context.Context, cmd state.Command) error {
-			_, _, err := t.s.commit(ctx, cmd)
-			return err
-		},
+		Commit: t.commit,
 	})
 }
 
@@ -103,10 +100,7 @@ func (t *term) takeUpdateSnapshots(ctx context.Context) error {
 func (t *term) restoreSnapshots(ctx context.Context) error {
 	c := snapleader.Restorer{
 		Store: t.s.store, Term: t.number, Now: t.clock.Now, Node: t.s.peers.To,
-		Commit: func(ctx context.Context, cmd state.Command) error {
-			_, _, err := t.s.commit(ctx, cmd)
-			return err
-		},
+		Commit: t.commit,
 	}
 	return c.Run(ctx)
 }

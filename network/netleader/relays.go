@@ -1,4 +1,4 @@
-package server
+package netleader
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/network/sites"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,22 +16,22 @@ const (
 	relaySettleTime = 15 * time.Second
 )
 
-// manageRelays maintains the relays between sites until ctx is canceled.
-func (t *term) manageRelays(ctx context.Context) error {
+// ManageRelays maintains the relays between sites until ctx is canceled.
+func (c *Controller) ManageRelays(ctx context.Context) error {
 	changedAt := time.Now()
 	var verified uint64 // the index of a snapshot that needs no change
 	for pause.Aligned(ctx, relayInterval) == nil {
-		snap := t.s.store.Snapshot()
-		unused := !t.s.usesSites() && len(snap.Relays()) == 0
+		snap := c.Snapshot()
+		unused := c.Location.IsZero() && len(snap.Relays()) == 0
 		if unused || snap.Index() == verified {
 			continue
 		}
 
 		settled := time.Since(changedAt) >= relaySettleTime
-		if want := sched.Relays(snap, settled); !slices.Equal(want, snap.Relays()) {
-			t.log.Info("changing the relays between sites", "pairs", len(want))
-			_, _, err := t.s.commit(ctx, state.SetRelays{Term: t.number, Relays: want, Time: t.clock.Now()})
-			t.observe(ctx, "record the relays between sites", err)
+		if want := sites.ChooseRelays(snap, settled); !slices.Equal(want, snap.Relays()) {
+			c.Log.Info("changing the relays between sites", "pairs", len(want))
+			err := c.Commit(ctx, state.SetRelays{Term: c.Term, Relays: want, Time: c.Now()})
+			c.Observe(ctx, "record the relays between sites", err)
 			changedAt = time.Now()
 		} else if settled {
 			verified = snap.Index()

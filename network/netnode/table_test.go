@@ -1,4 +1,4 @@
-package node
+package netnode
 
 import (
 	"compress/flate"
@@ -25,6 +25,8 @@ import (
 	"github.com/drover-io/drover/status/condition"
 )
 
+func noClusterID() string { return "" }
+
 // TestEmptyResponseSetsNoTable covers a server that has just started and sends no table to a node that has no cached
 // one. The pod network is already open then and must not be given a nil table.
 func TestEmptyResponseSetsNoTable(t *testing.T) {
@@ -40,7 +42,7 @@ func TestEmptyResponseSetsNoTable(t *testing.T) {
 	}
 	defer to.Close()
 	table := OpenTable(TableConfig{
-		NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to,
+		NodeID: "n", ClusterID: noClusterID, Servers: servers, Peers: to,
 		Period: func() time.Duration { return time.Minute },
 		Set:    func(now *state.NetTable) { t.Errorf("Set was called with table %v", now) },
 	})
@@ -74,7 +76,7 @@ func simulatedTable(t *testing.T, serve http.HandlerFunc) *Table {
 	t.Cleanup(to.Close)
 
 	return OpenTable(TableConfig{
-		NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to, Logger: hclog.NewNullLogger(),
+		NodeID: "n", ClusterID: noClusterID, Servers: servers, Peers: to, Logger: hclog.NewNullLogger(),
 		Period: func() time.Duration { return time.Minute }, Set: func(*state.NetTable) {},
 		File: filepath.Join(t.TempDir(), "table"),
 	})

@@ -1,4 +1,4 @@
-package node
+package netnode
 
 import (
 	"context"
@@ -26,7 +26,7 @@ func TestVerifiedPeersSurviveARestart(t *testing.T) {
 	}
 
 	table.publish()
-	table.verify(table.Now(), map[int]int{3: 1}, true)
+	table.Verify(table.Now(), map[int]int{3: 1}, true)
 
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
@@ -53,7 +53,7 @@ func homeTable(peerIP string) *state.NetTable {
 // verifyWithDeadPeer reports whether the peer in a homeTable is verified after a round in which its path is dead.
 func verifyWithDeadPeer(table *Table) bool {
 	table.publish()
-	table.verify(table.Now(), nil, false)
+	table.Verify(table.Now(), nil, false)
 	return !table.Now().Tunnels(2)
 }
 

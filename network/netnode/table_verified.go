@@ -1,4 +1,4 @@
-package node
+package netnode
 
 import (
 	"maps"
@@ -13,7 +13,7 @@ const firstVerifyingLevel = 6
 
 // cachedContacts returns the contacts with which the agent starts.
 func (t *Table) cachedContacts(cached tableFile) reach.Verified {
-	self := netNode(cached.Table, t.cfg.NodeID)
+	self := FindNode(cached.Table, t.cfg.NodeID)
 	switch {
 	case self == nil, t.cfg.HostIP != "" && t.cfg.HostIP != self.HostIP.String(): // it may be in another network
 		return nil
@@ -29,13 +29,13 @@ func (t *Table) markUnverified(next *state.NetTable) *state.NetTable {
 		return next
 	}
 	if getsSites := t.current != nil && t.current.Self == 0 && next.Self != 0; getsSites {
-		t.verified = reach.Inherit(t.current, netNode(t.current, t.cfg.NodeID))
+		t.verified = reach.Inherit(t.current, FindNode(t.current, t.cfg.NodeID))
 	}
 	return t.verified.Mark(next, t.gossips)
 }
 
-// verify records which peers in the site have responded, given the routing table and the replies to a round of probes.
-func (t *Table) verify(routed *state.NetTable, replies map[int]int, hasLeader bool) {
+// Verify records which peers in the site have responded, given the routing table and the replies to a round of probes.
+func (t *Table) Verify(routed *state.NetTable, replies map[int]int, hasLeader bool) {
 	t.mu.Lock()
 	next := t.verified.After(routed, hasLeader, func(n *state.NetNode, c reach.Contact) bool {
 		return replies[n.Number] > 0 || t.gossips(n, c)

@@ -1,4 +1,4 @@
-package node
+package netnode
 
 import (
 	"context"
@@ -16,7 +16,7 @@ func TestFloatingIPIsNotAcquiredByATableFromBeforeAMove(t *testing.T) {
 	table := &Table{current: &state.NetTable{Nodes: []state.NetNode{self}}}
 
 	for ip, want := range map[string]bool{"192.0.2.1": true, "192.0.2.2": false} {
-		h := floatingIPHolder{c: &Client{cfg: Config{NodeID: "n", HostIP: ip}, table: table}, addr: floating}
+		h := floatingIPHolder{cfg: FloatingIPConfig{Addr: floating, NodeID: "n", HostIP: ip, Table: table}}
 		if got := h.isAssigned(); got != want {
 			t.Errorf("at %s: acquires the address: %t, want %t", ip, got, want)
 		}
@@ -33,12 +33,13 @@ func TestHolderWithoutItsOwnAddressIsIsolated(t *testing.T) {
 		near, far := net.Pipe()
 		return near, far.Close()
 	}
-	c := &Client{node: &state.Node{}, table: &Table{cfg: TableConfig{Dial: dial}}}
-	c.cfg.Members = func() []api.Member { return []api.Member{{ID: "other", Server: true, PeerAddr: "192.0.2.2:4647"}} }
+	h := &floatingIPHolder{cfg: FloatingIPConfig{Table: &Table{cfg: TableConfig{Dial: dial}}}}
+	h.cfg.Site = func() string { return "" }
+	h.cfg.Members = func() []api.Member { return []api.Member{{ID: "other", Server: true, PeerAddr: "192.0.2.2:4647"}} }
 
 	for ip, want := range map[string]bool{"127.0.0.1": false, "203.0.113.1": true} {
-		c.cfg.HostIP = ip
-		if got := c.isIsolated(t.Context()); got != want {
+		h.cfg.HostIP = ip
+		if got := h.isIsolated(t.Context()); got != want {
 			t.Errorf("at %s: got %t, want %t", ip, got, want)
 		}
 	}
