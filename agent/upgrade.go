@@ -28,17 +28,17 @@ func (a *Agent) runInstaller(ctx context.Context) error {
 }
 
 // syncUpgrade passes an order to the installer, unless this node refuses upgrades.
-func (a *Agent) syncUpgrade(ctx context.Context, order upgrade.Order) (*upgrade.Report, error) {
+func (a *Agent) syncUpgrade(ctx context.Context, order api.UpgradeOrder) (*api.UpgradeReport, error) {
 	if order.NodeID != a.NodeID() {
 		return nil, api.NewError(api.CodeConflict, "", "the order is for node %.40s, not this one", order.NodeID)
 	}
 
 	refusal := a.Config().RefusesUpgrades(a.Secured())
-	if refusal != "" && order.Step != upgrade.StepClean {
+	if refusal != "" && order.Step != api.UpgradeStepClean {
 		order.Step = ""
 	}
 
-	report := &upgrade.Report{Refusal: "the agent is part of another program"}
+	report := &api.UpgradeReport{Refusal: "the agent is part of another program"}
 	if a.opts.Installer != nil {
 		var err error
 		if report, err = a.opts.Installer.Sync(ctx, order); err != nil {

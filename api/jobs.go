@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/apply/jobchange"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -106,7 +106,7 @@ type JobPlanResponse struct {
 	FinishedAt int64   `json:",omitempty"`
 	NextRuns   []int64 `json:",omitempty"`
 
-	Settings []jobchange.Change `json:",omitempty"` // Diff in the user's terms
+	Settings []deploy.Change `json:",omitempty"` // Diff in the user's terms
 	// Superseded holds those of Warnings that concern a replaced env file. They do not apply to a revert.
 	Superseded []string `json:",omitempty"`
 }
@@ -117,7 +117,7 @@ type JobVersionsResponse struct {
 	// Diffs[i] holds the changes to Versions[i] from Versions[i+1], or from the version named in the request.
 	Diffs [][]state.DiffLine
 	// Settings[i] is Diffs[i] in the user's terms.
-	Settings [][]jobchange.Change `json:",omitempty"`
+	Settings [][]deploy.Change `json:",omitempty"`
 	// Commits[i] names the Git commits from which the images of Versions[i] were built, or is "".
 	Commits []string `json:",omitempty"`
 }

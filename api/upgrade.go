@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/upgrade"
 )
+
+// MaxUpgradeFileBytes limits the size of a binary or a package of an upgrade.
+const MaxUpgradeFileBytes = 1 << 30
 
 // UpgradeRequest describes an upgrade of the cluster's agents.
 type UpgradeRequest struct {
@@ -71,7 +73,7 @@ func upgradeRoutes() []Route {
 		},
 		{
 			Name: "upgrade.upload", Method: put, Path: "/v1/upgrade/file/{id}",
-			Capability: CapACLWrite, Where: AtLeader, Stream: true, Concurrency: 2, MaxBody: upgrade.MaxFileBytes,
+			Capability: CapACLWrite, Where: AtLeader, Stream: true, Concurrency: 2, MaxBody: MaxUpgradeFileBytes,
 			Media: []string{"application/json"}, Response: written,
 			Doc: "upload the binary or package with this digest to the leader",
 		},
@@ -94,7 +96,7 @@ func upgradeRoutes() []Route {
 		{
 			Name: "node-protocol.upgrade", Method: put, Path: "/v1/node-protocol/upgrade",
 			Peer: PeerServer, Capability: CapServer, Where: Here, Retry: true,
-			Request: reflect.TypeFor[upgrade.Order](), Response: reflect.TypeFor[upgrade.Report](),
+			Request: reflect.TypeFor[UpgradeOrder](), Response: reflect.TypeFor[UpgradeReport](),
 			Doc: "give an agent the next step of an upgrade, and read its progress",
 		},
 		{
@@ -136,14 +138,4 @@ func (c *Client) FinalizeUpgrade(ctx context.Context, w WriteOptions) (*WriteRes
 // RollBackUpgrade starts the rollback of an upgrade that has not been finalized.
 func (c *Client) RollBackUpgrade(ctx context.Context, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "upgrade.rollback", "", w, nil, nil)
-}
-
-// NodeUpgrade gives another agent an order, and returns its progress.
-func (c *Client) NodeUpgrade(ctx context.Context, order *upgrade.Order) (*upgrade.Report, error) {
-	return callInto[upgrade.Report](ctx, c, apiCall{route: "node-protocol.upgrade", body: order})
-}
-
-// NodeUpgradeFile downloads a file from a server. The caller must close the reader.
-func (c *Client) NodeUpgradeFile(ctx context.Context, digest string) (io.ReadCloser, error) {
-	return c.open(ctx, apiCall{route: "node-protocol.upgrade.file", id: digest})
 }

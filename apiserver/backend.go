@@ -14,11 +14,11 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/images/imagenode"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
-	"github.com/drover-io/drover/upgrade"
 )
 
 // Backend holds what the server needs from its agent. Components that the agent's roles lack are nil, and requests for
@@ -155,7 +155,7 @@ type Backend struct {
 	StoreLogs func(ctx context.Context, req *api.StoreLogsRequest) (*api.StoreLogsResponse, error)
 	LogCopies func(ctx context.Context, req *api.LogCopiesRequest) (*api.LogCopiesResponse, error)
 	// SyncUpgrade gives this agent the next step of an upgrade. Every agent, optional.
-	SyncUpgrade func(ctx context.Context, order upgrade.Order) (*upgrade.Report, error)
+	SyncUpgrade func(ctx context.Context, order api.UpgradeOrder) (*api.UpgradeReport, error)
 	// OwnRemoval returns the status of this agent's removal from the cluster. Every agent, optional.
 	OwnRemoval func() api.RemovalStatus
 
@@ -383,14 +383,7 @@ type Images interface {
 	// Import stores the images of an archive and announces them to the cluster. On error it stores nothing.
 	Import(ctx context.Context, req *api.ImageImportRequest, archive io.Reader) (*api.ImageImportResponse, error)
 	// OpenBlob opens an image blob on this node, or returns ErrNotFound.
-	OpenBlob(ctx context.Context, digest string) (ImageBlob, error)
-}
-
-// ImageBlob is an open blob of an image.
-type ImageBlob interface {
-	io.ReaderAt
-	io.Closer
-	Size() int64
+	OpenBlob(ctx context.Context, digest string) (imagenode.Blob, error)
 }
 
 // ImageProtocol serves requests from nodes that store images.

@@ -96,8 +96,8 @@ func checkUpgradeRequest(req *api.UpgradeRequest) error {
 		switch {
 		case !state.ValidDigest(f.Digest):
 			return api.NewError(api.CodeInvalid, "", "file %d: %.100q is not a SHA-256 digest", i+1, f.Digest)
-		case f.Size <= 0 || f.Size > upgrade.MaxFileBytes:
-			return api.NewError(api.CodeInvalid, "", "file %d must have 1 to %d bytes", i+1, upgrade.MaxFileBytes)
+		case f.Size <= 0 || f.Size > api.MaxUpgradeFileBytes:
+			return api.NewError(api.CodeInvalid, "", "file %d must have 1 to %d bytes", i+1, api.MaxUpgradeFileBytes)
 		case f.Arch == "" || len(f.Arch) > 16 || !slices.Contains([]string{"", "deb", "rpm"}, f.Format):
 			return api.NewError(api.CodeInvalid, "", `file %d needs an Arch, and the Format "deb", "rpm" or none`, i+1)
 		case slices.ContainsFunc(req.Files[:i], sameKind):
@@ -177,7 +177,7 @@ func rollBackUpgrade(c *call) (*api.WriteResponse, error) {
 	return c.commit(state.EndUpgrade{RequestID: c.requestID, RollbackID: api.NewRequestID(), Time: c.s.b.Now()})
 }
 
-func syncUpgrade(c *call, order *upgrade.Order) (*upgrade.Report, error) {
+func syncUpgrade(c *call, order *api.UpgradeOrder) (*api.UpgradeReport, error) {
 	if c.s.b.SyncUpgrade == nil {
 		return nil, api.NewError(api.CodeUnavailable, "", "this agent cannot be upgraded")
 	}

@@ -40,8 +40,8 @@ func (upgradesFake) Store(digest string, content io.Reader) error {
 
 func (upgradesFake) Open(string) (*os.File, error) { return os.Open("cluster_upgrade_test.go") }
 
-func syncUpgradeFake(context.Context, upgrade.Order) (*upgrade.Report, error) {
-	return &upgrade.Report{}, nil
+func syncUpgradeFake(context.Context, api.UpgradeOrder) (*api.UpgradeReport, error) {
+	return &api.UpgradeReport{}, nil
 }
 
 // Upgrades returns the fixtures of the upgrade routes.
@@ -68,7 +68,7 @@ func (fixtureSets) Upgrades() map[string]fixture {
 		"upgrade.start":    {body: request},
 		"upgrade.upload":   {id: digest, unknown: api.CodeInvalid, body: content},
 
-		"node-protocol.upgrade":      {as: "s1", body: func(*matrix) any { return upgrade.Order{NodeID: "n1"} }},
+		"node-protocol.upgrade":      {as: "s1", body: func(*matrix) any { return api.UpgradeOrder{NodeID: "n1"} }},
 		"node-protocol.upgrade.file": {as: "n1", id: digest, unknown: api.CodeInvalid},
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/images/imagenode"
 	"github.com/drover-io/drover/state"
 )
 
@@ -59,7 +60,7 @@ type blobFake struct{ *bytes.Reader }
 
 func (blobFake) Close() error { return nil }
 
-func (f imagesFake) OpenBlob(_ context.Context, digest string) (ImageBlob, error) {
+func (f imagesFake) OpenBlob(_ context.Context, digest string) (imagenode.Blob, error) {
 	if digest != testDigest() {
 		return nil, api.NewError(api.CodeNotFound, "", "blob not found")
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/metrics"
 )
 
 func metricsHandlers() handlers {
@@ -25,8 +26,8 @@ func metricsHandlers() handlers {
 	}
 }
 
-// metrics holds the server's collectors.
-type metrics struct {
+// collectors holds the server's metrics.
+type collectors struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
@@ -36,12 +37,12 @@ type metrics struct {
 	slowReaders prometheus.Counter
 }
 
-func newMetrics(reg *prometheus.Registry, s *Server) (*metrics, error) {
+func newCollectors(reg *prometheus.Registry, s *Server) (*collectors, error) {
 	if reg == nil {
 		reg = prometheus.NewRegistry()
 	}
-	row := func(name string) Metric { return MetricNamed(Metrics(), name) }
-	m := &metrics{registry: reg}
+	row := func(name string) metrics.Metric { return metrics.Named(metrics.HTTP(), name) }
+	m := &collectors{registry: reg}
 	m.requests = row("drover_http_requests_total").Counter()
 	m.seconds = row("drover_http_request_seconds").Histogram(.001, .005, .025, .1, .5, 1, 5, 30)
 	m.hops = row("drover_http_forwarded_total").Counter()
@@ -57,7 +58,7 @@ func newMetrics(reg *prometheus.Registry, s *Server) (*metrics, error) {
 	return m, nil
 }
 
-func (m *metrics) observe(rt *route, code string, start time.Time) {
+func (m *collectors) observe(rt *route, code string, start time.Time) {
 	m.requests.WithLabelValues(rt.Name, cmp.Or(code, "none")).Inc()
 	m.seconds.WithLabelValues(rt.Name).Observe(time.Since(start).Seconds())
 }

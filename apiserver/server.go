@@ -31,7 +31,7 @@ import (
 type Server struct {
 	b                    Backend
 	log                  hclog.Logger
-	metrics              *metrics
+	metrics              *collectors
 	forward              *http.Transport // for the final target of a request
 	toServers            *http.Transport
 	agentsToServers      *multiplex.Transport // for the short requests of agents
@@ -104,7 +104,7 @@ func New(b Backend) (*Server, error) {
 	s.logCodec, s.copyMemory.Size = make(codecLimiter, 1), maxCopyMemory
 	s.self = cachedSelf(&b)
 	var err error
-	if s.metrics, err = newMetrics(b.Metrics, s); err != nil {
+	if s.metrics, err = newCollectors(b.Metrics, s); err != nil {
 		return nil, err
 	}
 	if b.DialServer == nil {

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/drover-io/drover/apiserver"
 )
 
 // dashboard holds the parts of a Grafana dashboard that the test checks.
@@ -129,12 +127,12 @@ var (
 // checkExpr validates a PromQL expression and returns the metrics that it uses. It supports only the subset of PromQL
 // that this repository uses.
 func checkExpr(expr string) (metrics []string, err error) {
-	rows := map[string]apiserver.Metric{}
+	rows := map[string]Metric{}
 	for _, m := range Table() {
 		rows[m.Name] = m
-		if m.Kind == apiserver.KindHistogram {
+		if m.Kind == KindHistogram {
 			for _, tail := range []string{"_bucket", "_sum", "_count"} {
-				rows[m.Name+tail] = apiserver.Metric{Name: m.Name, Kind: apiserver.KindCounter,
+				rows[m.Name+tail] = Metric{Name: m.Name, Kind: KindCounter,
 					Labels: append(slices.Clone(m.Labels), "le")}
 			}
 		}
@@ -189,17 +187,17 @@ func checkExpr(expr string) (metrics []string, err error) {
 
 // checkUsage checks that the enclosing functions suit the metric's type. For example, a counter requires rate or
 // increase.
-func checkUsage(m apiserver.Metric, open []string) error {
+func checkUsage(m Metric, open []string) error {
 	within := func(words []string) bool {
 		return slices.ContainsFunc(open, func(o string) bool { return slices.Contains(words, o[1:]) })
 	}
 	alarm := m.Name == "drover_state_divergence_total" // any nonzero total is a problem
 	switch {
-	case m.Kind == apiserver.KindHistogram:
+	case m.Kind == KindHistogram:
 		return fmt.Errorf("%s is a histogram: use its _bucket, _sum or _count", m.Name)
-	case m.Kind == apiserver.KindCounter && !within(counterOnly) && !alarm:
+	case m.Kind == KindCounter && !within(counterOnly) && !alarm:
 		return fmt.Errorf("%s is a counter: use its rate or increase", m.Name)
-	case m.Kind == apiserver.KindGauge && within(counterOnly):
+	case m.Kind == KindGauge && within(counterOnly):
 		return fmt.Errorf("%s is a gauge and has no rate", m.Name)
 	}
 	return nil

@@ -8,8 +8,8 @@
 //
 // # Adding a metric
 //
-//  1. Add a row to table.go, or for the API server to apiserver/metrics_catalog.go. The name starts with drover_, and
-//     ends with its unit or, for a counter, with _total. Label a job with job_id, because Prometheus renames job.
+//  1. Add a row to table.go. The name starts with drover_, and ends with its unit or, for a counter, with _total.
+//     Label a job with job_id, because Prometheus renames job.
 //  2. Register it with a method of Registry where it is recorded, as in agent/server/metrics.go. Pass a counter its
 //     label values, so that its series exist from the start: TestMetricsMatchReference in agent/agenttest expects the
 //     metric on every agent with its role.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/drover-io/drover/apiserver"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the metrics page")
@@ -36,7 +34,7 @@ func TestMetricsPage(t *testing.T) {
 }
 
 // withoutCommonLabels removes the labels that nomadProse lists.
-func withoutCommonLabels(rows []apiserver.Metric) []apiserver.Metric {
+func withoutCommonLabels(rows []Metric) []Metric {
 	common := nomadNodeLabels("parent_id", "periodic_id", "dispatch_id")
 	for i := range rows {
 		rows[i].Labels = slices.DeleteFunc(slices.Clone(rows[i].Labels),
@@ -45,11 +43,11 @@ func withoutCommonLabels(rows []apiserver.Metric) []apiserver.Metric {
 	return rows
 }
 
-func metricsPage(prose string, rows []apiserver.Metric) string {
+func metricsPage(prose string, rows []Metric) string {
 	var b strings.Builder
 	b.WriteString(prose)
 	for _, part := range []struct{ on, title string }{
-		{apiserver.OnAgent, "All agents"}, {apiserver.OnServer, "Servers"}, {apiserver.OnClient, "Clients"},
+		{OnAgent, "All agents"}, {OnServer, "Servers"}, {OnClient, "Clients"},
 	} {
 		fmt.Fprintf(&b, "\n## %s\n\n| metric | type | unit | labels | description |\n|---|---|---|---|---|\n",
 			part.title)
@@ -78,11 +76,11 @@ func TestMetricNames(t *testing.T) {
 		switch {
 		case !name.MatchString(m.Name) || seen[m.Name]:
 			t.Errorf("%s: invalid or duplicate name", m.Name)
-		case !slices.Contains([]string{apiserver.KindCounter, apiserver.KindGauge, apiserver.KindHistogram}, m.Kind):
+		case !slices.Contains([]string{KindCounter, KindGauge, KindHistogram}, m.Kind):
 			t.Errorf("%s: kind %q", m.Name, m.Kind)
-		case !slices.Contains([]string{apiserver.OnAgent, apiserver.OnServer, apiserver.OnClient}, m.On):
+		case !slices.Contains([]string{OnAgent, OnServer, OnClient}, m.On):
 			t.Errorf("%s: served by %q", m.Name, m.On)
-		case (m.Kind == apiserver.KindCounter) != strings.HasSuffix(m.Name, "_total"):
+		case (m.Kind == KindCounter) != strings.HasSuffix(m.Name, "_total"):
 			t.Errorf("%s: a name must end with _total if and only if it is a counter", m.Name)
 		case m.Unit != "" && !strings.HasSuffix(m.Name, "_"+strings.ToLower(m.Unit)):
 			t.Errorf("%s: its name does not end with its unit, %s", m.Name, m.Unit)
@@ -116,14 +114,14 @@ const nomadProse = "# Nomad's metrics\n\n" +
 	"have `parent_id`, and `periodic_id` or `dispatch_id`.\n"
 
 // nomadTable returns the metrics that AddNomadNames adds. Their names, labels and units are Nomad's.
-func nomadTable() []apiserver.Metric {
+func nomadTable() []Metric {
 	return slices.Concat(
-		describe(nomadAgentSeries(), apiserver.OnAgent, nomadHostLabel()),
-		describe(nomadClusterSeries(), apiserver.OnServer, nomadHostLabel()),
-		describe(nomadGroupSeries(), apiserver.OnServer, nomadGroupLabels()),
-		describe(nomadNodeSeries(), apiserver.OnClient, nomadNodeLabels()),
-		describe(nomadCoreSeries(), apiserver.OnClient, nomadNodeLabels("cpu")),
-		describe(nomadDiskSeries(), apiserver.OnClient, nomadNodeLabels("disk")),
-		describe(nomadTaskSeries(), apiserver.OnClient, nomadTaskLabels()),
+		describe(nomadAgentSeries(), OnAgent, nomadHostLabel()),
+		describe(nomadClusterSeries(), OnServer, nomadHostLabel()),
+		describe(nomadGroupSeries(), OnServer, nomadGroupLabels()),
+		describe(nomadNodeSeries(), OnClient, nomadNodeLabels()),
+		describe(nomadCoreSeries(), OnClient, nomadNodeLabels("cpu")),
+		describe(nomadDiskSeries(), OnClient, nomadNodeLabels("disk")),
+		describe(nomadTaskSeries(), OnClient, nomadTaskLabels()),
 	)
 }

@@ -4,7 +4,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,8 +30,10 @@ func groupSeries() []series[group] {
 type Raft struct{ Servers, Responding, Voters, RespondingVoters int }
 
 // Leader registers the metrics of jobs. read returns no snapshot unless this server is the leader, so that a sum over
-// all servers counts each job once.
-func (r *Registry) Leader(read func() (*state.Snapshot, Raft)) {
+// all servers counts each job once. summarize counts the allocations of a job by task group.
+func (r *Registry) Leader(
+	read func() (*state.Snapshot, Raft), summarize func(*state.Snapshot, *state.Job) api.JobSummary,
+) {
 	groups, nomad := newEmitter(groupSeries(), groupLabels()), r.nomadLeader()
 	r.MustRegister(collectFunc(func(ch chan<- prometheus.Metric) {
 		snap, raft := read()
@@ -48,7 +49,7 @@ func (r *Registry) Leader(read func() (*state.Snapshot, Raft)) {
 			if ended && nomad == nil {
 				continue
 			}
-			for name, g := range apiserver.Summarize(snap, j).Summary {
+			for name, g := range summarize(snap, j).Summary {
 				if !ended && (j.Group(name) != nil || g.Starting+g.Running > 0) {
 					groups.emit(ch, &g, j.Namespace, j.ID, j.Type, name)
 				}

@@ -3,14 +3,12 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-
-	"github.com/drover-io/drover/apiserver"
 )
 
 // Registry holds the metrics of one agent.
 type Registry struct {
 	*prometheus.Registry
-	rows []apiserver.Metric
+	rows []Metric
 	// nomadHost is the value of Nomad's host label. It is "" unless AddNomadNames was called.
 	nomadHost string
 }
@@ -23,7 +21,7 @@ func New(version string) *Registry {
 	return r
 }
 
-func (r *Registry) row(name string) apiserver.Metric { return apiserver.MetricNamed(r.rows, name) }
+func (r *Registry) row(name string) Metric { return Named(r.rows, name) }
 
 // Gauge registers a gauge whose value is read on each scrape.
 func (r *Registry) Gauge(name string, read func() float64) {

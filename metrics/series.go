@@ -8,8 +8,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
-
-	"github.com/drover-io/drover/apiserver"
 )
 
 // series defines a metric that has one series for each T.
@@ -19,11 +17,11 @@ type series[T any] struct {
 }
 
 func gauge[T any](name, unit, help string, value func(*T) float64) series[T] {
-	return series[T]{name, apiserver.KindGauge, unit, help, value}
+	return series[T]{name, KindGauge, unit, help, value}
 }
 
 func counter[T any](name, help string, value func(*T) float64) series[T] {
-	return series[T]{name, apiserver.KindCounter, "", help, value}
+	return series[T]{name, KindCounter, "", help, value}
 }
 
 // only returns v if known is set, and otherwise the value that omits a series.
@@ -35,10 +33,10 @@ func only(known bool, v float64) float64 {
 }
 
 // describe returns the table rows of a list of series.
-func describe[T any](list []series[T], on string, labels []string) (rows []apiserver.Metric) {
+func describe[T any](list []series[T], on string, labels []string) (rows []Metric) {
 	for _, s := range list {
 		rows = append(rows,
-			apiserver.Metric{Name: s.name, Kind: s.kind, Unit: s.unit, Labels: labels, On: on, Help: s.help})
+			Metric{Name: s.name, Kind: s.kind, Unit: s.unit, Labels: labels, On: on, Help: s.help})
 	}
 	return rows
 }
@@ -69,7 +67,7 @@ func (e *emitter[T]) emit(ch chan<- prometheus.Metric, subject *T, values ...str
 	slices.SortFunc(pairs, func(a, b *dto.LabelPair) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	for i, s := range e.series {
 		if v := s.value(subject); !math.IsNaN(v) {
-			ch <- &reading{e.descs[i], pairs, s.kind == apiserver.KindCounter, v}
+			ch <- &reading{e.descs[i], pairs, s.kind == KindCounter, v}
 		}
 	}
 }

@@ -36,3 +36,11 @@ func (g *TaskGroup) WithoutImageVolumes() TaskGroup {
 	}
 	return bare
 }
+
+// StopFirst makes updates of the group stop an allocation before they start its replacement, as image volumes require.
+func (g *TaskGroup) StopFirst() {
+	g.Update.Canary, g.Update.AutoPromote = 0, false
+	if _, startsFirst := g.Surge(); startsFirst {
+		g.Update.MaxSurge = nil
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/state"
 )
@@ -44,7 +45,7 @@ func (d Files) Put(digest string, r io.Reader) error {
 
 	options := atomicfile.Options{Perm: 0o700, Sync: true, Concurrent: true}
 	return atomicfile.WriteFunc(d.Path(digest), options, func(w io.Writer) error {
-		return CopyVerified(w, io.LimitReader(r, MaxFileBytes), digest)
+		return CopyVerified(w, io.LimitReader(r, api.MaxUpgradeFileBytes), digest)
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/metrics"
 )
@@ -55,7 +54,7 @@ func (c *Cluster) scrape(n *Node) scrapeResult {
 		}
 		name := m[1]
 		for _, tail := range []string{"_bucket", "_sum", "_count"} {
-			if base := strings.TrimSuffix(name, tail); s.kind[base] == apiserver.KindHistogram {
+			if base := strings.TrimSuffix(name, tail); s.kind[base] == metrics.KindHistogram {
 				name = base
 			}
 		}
@@ -76,7 +75,7 @@ func TestMetricsMatchReference(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitRunning(c.Nodes[3], "web", 4, 20*time.Second)
-		rows := map[string]apiserver.Metric{}
+		rows := map[string]metrics.Metric{}
 		all := map[string]bool{}
 		for _, m := range metrics.Table() {
 			if strings.HasPrefix(m.Name, "drover_ingress_") || strings.HasPrefix(m.Name, "drover_edge_") {
@@ -99,7 +98,7 @@ func TestMetricsMatchReference(t *testing.T) {
 					continue
 				case kind != row.Kind:
 					t.Errorf("%s is a %s, but the table lists it as a %s", name, kind, row.Kind)
-				case row.On == apiserver.OnServer && !n.server:
+				case row.On == metrics.OnServer && !n.server:
 					t.Errorf("%s serves %s, which the table lists for servers only", n.Name, name)
 				}
 				all[name] = true
@@ -112,7 +111,7 @@ func TestMetricsMatchReference(t *testing.T) {
 				// A per-route metric appears only after the first matching request, and those of jobs on some agents.
 				if _, ok := have.kind[name]; !ok && !slices.Contains(row.Labels, "route") &&
 					!slices.Contains(row.Labels, "job_id") &&
-					(row.On != apiserver.OnServer || n.server) {
+					(row.On != metrics.OnServer || n.server) {
 					t.Errorf("%s does not serve %s", n.Name, name)
 				}
 			}

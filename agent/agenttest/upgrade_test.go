@@ -33,14 +33,14 @@ func binaryFile(content string) state.UpgradeFile {
 // simulatedInstaller replaces the part of an upgrade that executes a binary. It outlives its agent.
 type simulatedInstaller struct {
 	mu       sync.Mutex
-	order    upgrade.Order
-	report   upgrade.Report
+	order    api.UpgradeOrder
+	report   api.UpgradeReport
 	previous string
 	target   string
 	crashes  bool // the new binary does
 }
 
-func (s *simulatedInstaller) Sync(_ context.Context, order upgrade.Order) (*upgrade.Report, error) {
+func (s *simulatedInstaller) Sync(_ context.Context, order api.UpgradeOrder) (*api.UpgradeReport, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if order.ID != "" {
@@ -52,7 +52,7 @@ func (s *simulatedInstaller) Sync(_ context.Context, order upgrade.Order) (*upgr
 
 func (s *simulatedInstaller) Run(ctx context.Context, agent upgrade.Agent) error {
 	s.mu.Lock()
-	s.order = upgrade.Order{}
+	s.order = api.UpgradeOrder{}
 	s.mu.Unlock()
 
 	for pause.For(ctx, 100*time.Millisecond) == nil {
@@ -64,13 +64,13 @@ func (s *simulatedInstaller) Run(ctx context.Context, agent upgrade.Agent) error
 		switch {
 		case r.Status == state.UpgradeNodeRestarting && agent.Ready() == nil:
 			r.Status = state.UpgradeNodeDone
-		case order.Step == upgrade.StepVerify && order.ID != r.ID:
+		case order.Step == api.UpgradeStepVerify && order.ID != r.ID:
 			s.verify(ctx, agent, order, &r)
-		case order.Step == upgrade.StepRestart && r.Status == state.UpgradeNodeVerified && s.crashes:
+		case order.Step == api.UpgradeStepRestart && r.Status == state.UpgradeNodeVerified && s.crashes:
 			r.Status, r.Reason, result = state.UpgradeNodeFailed, "the new agent exited", upgrade.ErrRestart
-		case order.Step == upgrade.StepRestart && r.Status == state.UpgradeNodeVerified:
+		case order.Step == api.UpgradeStepRestart && r.Status == state.UpgradeNodeVerified:
 			r.Status, r.Digest, result = state.UpgradeNodeRestarting, s.target, upgrade.ErrRestart
-		case order.Step == upgrade.StepClean:
+		case order.Step == api.UpgradeStepClean:
 			r.ID, r.Status = "", ""
 		}
 
@@ -84,7 +84,9 @@ func (s *simulatedInstaller) Run(ctx context.Context, agent upgrade.Agent) error
 	return ctx.Err()
 }
 
-func (s *simulatedInstaller) verify(ctx context.Context, agent upgrade.Agent, order upgrade.Order, r *upgrade.Report) {
+func (s *simulatedInstaller) verify(
+	ctx context.Context, agent upgrade.Agent, order api.UpgradeOrder, r *api.UpgradeReport,
+) {
 	s.target = s.previous
 	if !order.Rollback {
 		s.target = order.Files[0].Digest
@@ -115,7 +117,7 @@ func addInstallers(cluster *Cluster) *upgradeCluster {
 
 	old := binaryFile("old").Digest
 	for _, n := range c.Nodes {
-		report := upgrade.Report{Digest: old, Arch: "amd64", DataFree: 1 << 30, InstallFree: 1 << 30}
+		report := api.UpgradeReport{Digest: old, Arch: "amd64", DataFree: 1 << 30, InstallFree: 1 << 30}
 		c.installers[n] = &simulatedInstaller{report: report, previous: old}
 		n.installer = c.installers[n]
 	}
@@ -192,7 +194,7 @@ func hasStatus(status state.UpgradeStatus) func(*state.Upgrade) bool {
 func (c *upgradeCluster) wantBinary(content string, nodes ...*Node) {
 	c.t.Helper()
 	for _, n := range nodes {
-		if r, _ := c.installers[n].Sync(c.t.Context(), upgrade.Order{}); r.Digest != binaryFile(content).Digest {
+		if r, _ := c.installers[n].Sync(c.t.Context(), api.UpgradeOrder{}); r.Digest != binaryFile(content).Digest {
 			c.t.Errorf("%s does not run the %s binary", n.Name, content)
 		}
 	}
@@ -349,7 +351,7 @@ func TestUpgradeSurvivesTheLeaderAndIncludesAWorkerThatReturns(t *testing.T) {
 
 		// A watchdog must not restore a binary that is too old for the feature level.
 		time.Sleep(2 * time.Second)
-		if r, _ := c.installers[leader].Sync(t.Context(), upgrade.Order{}); r.ID != "" {
+		if r, _ := c.installers[leader].Sync(t.Context(), api.UpgradeOrder{}); r.ID != "" {
 			t.Error("a server keeps its previous binary while a worker is absent")
 		}
 

@@ -19,7 +19,6 @@ import (
 	"github.com/drover-io/drover/api/imageshare"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/upgrade"
 )
 
 // workerCluster is a secure cluster of two servers and two workers. The tests use the key of the worker named thief.
@@ -227,7 +226,7 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.backup.gateway.put":    refused(nil),
 		"node-protocol.backup.gateway.delete": refused(nil),
 
-		"node-protocol.upgrade":      refused(upgrade.Order{NodeID: victim}),
+		"node-protocol.upgrade":      refused(api.UpgradeOrder{NodeID: victim}),
 		"node-protocol.upgrade.file": {id: img.Digest, atServer: api.CodeNotFound, atWorker: no},
 
 		"node-protocol.audit.report": refused(api.AuditReport{NodeID: victim}),

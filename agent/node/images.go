@@ -3,8 +3,14 @@ package node
 import (
 	"context"
 
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/images/imagenode"
 	"github.com/drover-io/drover/runtime"
+)
+
+var (
+	_ apiserver.Images        = (*imagenode.Manager)(nil)
+	_ apiserver.ImageRestorer = (*imagenode.Manager)(nil)
 )
 
 // openImages returns a manager for the driver that stores images, or nil if there is no such driver.

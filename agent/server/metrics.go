@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/backup/backupleader"
 	"github.com/drover-io/drover/backup/statesnap"
 	"github.com/drover-io/drover/metrics"
@@ -87,7 +88,7 @@ func (s *Server) registerGauges(m *metrics.Registry) {
 	m.Gauge("drover_jobs_blocked", func() float64 { return float64(blockedJobs(snapshot())) })
 	m.Counts("drover_allocations", func() map[string]int { return allocsByStatus(snapshot()) })
 	m.Counts("drover_nodes", func() map[string]int { return nodesByStatus(snapshot()) })
-	m.Leader(s.leaderMetrics)
+	m.Leader(s.leaderMetrics, apiserver.Summarize)
 	m.Gauge("drover_eviction_guard_holding", func() float64 {
 		n := 0
 		for _, p := range s.evictionsView().Pools {

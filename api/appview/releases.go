@@ -1,7 +1,7 @@
 package appview
 
 import (
-	"github.com/drover-io/drover/apply/jobchange"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,10 +35,10 @@ type Release struct {
 // ReleaseChange is the change of one job.
 type ReleaseChange struct {
 	Job      string
-	Starts   bool               `json:",omitempty"`
-	Stops    bool               `json:",omitempty"`
-	Settings []jobchange.Change `json:",omitempty"` // see jobchange.Brief
-	Diff     []state.DiffLine   `json:",omitempty"`
+	Starts   bool             `json:",omitempty"`
+	Stops    bool             `json:",omitempty"`
+	Settings []deploy.Change  `json:",omitempty"` // see jobchange.Brief
+	Diff     []state.DiffLine `json:",omitempty"`
 }
 
 // RollbackPlan describes a revert without data.

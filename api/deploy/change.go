@@ -20,3 +20,29 @@ type SettingChange struct {
 	// EnvFiles has the new path of each task's env file, or "" to remove the file. The server sets it.
 	EnvFiles map[string]string `json:",omitempty"`
 }
+
+// Change is one changed setting of a job.
+type Change struct {
+	// Kind is image, env, env-file, secret, host, port, volume, before, count or other.
+	Kind    string
+	Group   string `json:",omitempty"`
+	Task    string `json:",omitempty"`
+	Setting string // such as "env MODE"; it starts with the group or task if the job has several
+	Old     string `json:",omitempty"` // "" when added, or if the values are secret
+	New     string `json:",omitempty"` // "" when removed, or if the values are secret
+	Note    string `json:",omitempty"` // such as the Git commits of an image, or the names of changed secrets
+}
+
+// Values of Change.Kind.
+const (
+	KindImage   = "image"
+	KindEnv     = "env"
+	KindEnvFile = "env-file"
+	KindSecret  = "secret"
+	KindHost    = "host"
+	KindPort    = "port"
+	KindVolume  = "volume"
+	KindBefore  = "before"
+	KindCount   = "count"
+	KindOther   = "other"
+)

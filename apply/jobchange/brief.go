@@ -4,24 +4,25 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
 )
 
-// maxBriefValue is the length of the longest value of KindOther that Brief keeps.
+// maxBriefValue is the length of the longest value of deploy.KindOther that Brief keeps.
 const maxBriefValue = 100
 
 // units has the units of the settings whose values are bare numbers.
 var units = map[string]string{"memory": " MiB", "cpu": " MHz"}
 
 // Brief returns changes without the values of the environment, the paths of variables and the contents of files.
-func Brief(changes []Change) []Change {
+func Brief(changes []deploy.Change) []deploy.Change {
 	changes = slices.Clone(changes)
 	for i := range changes {
 		c := &changes[i]
-		if c.Kind == KindCount {
+		if c.Kind == deploy.KindCount {
 			c.Setting = strings.TrimSuffix(c.Setting, "count") + "replicas"
 		}
-		if unit := units[withoutScope(c.Setting)]; unit != "" && c.Kind == KindOther {
+		if unit := units[withoutScope(c.Setting)]; unit != "" && c.Kind == deploy.KindOther {
 			c.Old, c.New = ifSet(c.Old, c.Old+unit), ifSet(c.New, c.New+unit)
 		}
 		if showsValues(*c) {
@@ -49,14 +50,14 @@ func withoutScope(setting string) string {
 	return setting
 }
 
-func showsValues(c Change) bool {
+func showsValues(c deploy.Change) bool {
 	setting := withoutScope(c.Setting)
 	switch values := c.Old + c.New; c.Kind {
-	case KindEnv, KindEnvFile:
+	case deploy.KindEnv, deploy.KindEnvFile:
 		return false
-	case KindSecret:
+	case deploy.KindSecret:
 		return setting == "secret" // its values are names
-	case KindOther:
+	case deploy.KindOther:
 		isText := strings.HasPrefix(setting, "file ") || strings.Contains(values, "\n")
 		return !isText && values != present && max(len(c.Old), len(c.New)) <= maxBriefValue
 	}
@@ -64,9 +65,9 @@ func showsValues(c Change) bool {
 }
 
 // NewerData returns the groups with revert_data whose image changes. That image may not read their current data.
-func NewerData(before *state.Job, changes []Change) (groups []string) {
+func NewerData(before *state.Job, changes []deploy.Change) (groups []string) {
 	for _, g := range before.TaskGroups {
-		changesImage := func(c Change) bool { return c.Group == g.Name && c.Kind == KindImage }
+		changesImage := func(c deploy.Change) bool { return c.Group == g.Name && c.Kind == deploy.KindImage }
 		if g.Update.RevertData && g.KeepsData() && slices.ContainsFunc(changes, changesImage) {
 			groups = append(groups, g.Name)
 		}

@@ -7,34 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
-)
-
-// Change is one changed setting of a job.
-type Change struct {
-	// Kind is image, env, env-file, secret, host, port, volume, before, count or other.
-	Kind    string
-	Group   string `json:",omitempty"`
-	Task    string `json:",omitempty"`
-	Setting string // such as "env MODE"; it starts with the group or task if the job has several
-	Old     string `json:",omitempty"` // "" when added, or if the values are secret
-	New     string `json:",omitempty"` // "" when removed, or if the values are secret
-	Note    string `json:",omitempty"` // such as the Git commits of an image, or the names of changed secrets
-}
-
-// Values of Change.Kind.
-const (
-	KindImage   = "image"
-	KindEnv     = "env"
-	KindEnvFile = "env-file"
-	KindSecret  = "secret"
-	KindHost    = "host"
-	KindPort    = "port"
-	KindVolume  = "volume"
-	KindBefore  = "before"
-	KindCount   = "count"
-	KindOther   = "other"
 )
 
 // present is the value of a block in a state.DiffLine.
@@ -68,35 +43,36 @@ type term struct {
 const ownCheck = `^service\.([^.]+)\.check\.service: "[^"]+" check`
 
 var terms = []term{
-	{regexp.MustCompile(`^config\.image$`), KindImage, "image", false},
-	{regexp.MustCompile(`^count$`), KindCount, "count", false},
-	{regexp.MustCompile(`^before_deploy\.command$`), KindBefore, "before", false},
-	{regexp.MustCompile(`^service\..+\.ingress\.hosts$`), KindHost, "host", true},
-	{regexp.MustCompile(`^service\..+\.ingress\.redirect_from$`), KindHost, "redirect", true},
-	{regexp.MustCompile(`^service\..+\.ingress\.middlewares$`), KindHost, "middleware", true},
-	{regexp.MustCompile(`^service\.([^.]+)\.ingress\.tls$`), KindOther, "tls of service $1", false},
-	{regexp.MustCompile(`^service\.([^.]+)\.ingress\.redirect$`), KindOther, "HTTPS redirect of service $1", false},
-	{regexp.MustCompile(`^service\.([^.]+)\.port$`), KindPort, "port of service $1", false},
-	{regexp.MustCompile(ownCheck + `\.path$`), KindPort, "check path of service $1", false},
-	{regexp.MustCompile(ownCheck + `\.header\.Host$`), KindOther, "check host of service $1", true},
-	{regexp.MustCompile(ownCheck + `\.([\w.]+)$`), KindOther, "check $2 of service $1", false},
-	{regexp.MustCompile(`^(?:(kill)_|(before)_deploy\.)timeout$`), KindOther, "$1$2 timeout", false},
-	{regexp.MustCompile(`^update\.canary$`), KindOther, "canaries", false},
-	{regexp.MustCompile(`^update\.auto_promote$`), KindOther, "automatic promotion", false},
-	{regexp.MustCompile(`^update\.fall_back_together$`), KindOther, "rollback with the others", false},
-	{regexp.MustCompile(`^update\.snapshot$`), KindOther, "snapshot before updates", true},
-	{regexp.MustCompile(`^update\.revert_data$`), KindOther, "automatic restore of data", false},
-	{regexp.MustCompile(`^update\.newer_images$`), KindOther, "newer images", false},
-	{regexp.MustCompile(`^update\.image_age$`), KindOther, "wait before an automatic update", false},
-	{regexp.MustCompile(`^volume\.(.+)\.capacity$`), KindOther, "size of volume $1", false},
-	{regexp.MustCompile(`^volume\.(.+)\.replicas$`), KindOther, "replicas of volume $1", false},
-	{sourcePath, KindVolume, "volume", false},
-	{mountPath, KindVolume, "volume at $1", false},
-	{regexp.MustCompile(`^config\.volumes$`), KindVolume, "volume", true},
-	{regexp.MustCompile(`^periodic\.crons?$`), KindOther, "schedule", false},
-	{regexp.MustCompile(`^(?:config\.(command|args)|resources\.(cpu|memory))$`), KindOther, "$1$2", false},
-	{regexp.MustCompile(`^template\."(.+)"(?:\.data)?$`), KindOther, "file $1", false},
-	{regexp.MustCompile(`^template\."(.+)"\.(.+)$`), KindOther, "$2 of file $1", false},
+	{regexp.MustCompile(`^config\.image$`), deploy.KindImage, "image", false},
+	{regexp.MustCompile(`^count$`), deploy.KindCount, "count", false},
+	{regexp.MustCompile(`^before_deploy\.command$`), deploy.KindBefore, "before", false},
+	{regexp.MustCompile(`^service\..+\.ingress\.hosts$`), deploy.KindHost, "host", true},
+	{regexp.MustCompile(`^service\..+\.ingress\.redirect_from$`), deploy.KindHost, "redirect", true},
+	{regexp.MustCompile(`^service\..+\.ingress\.middlewares$`), deploy.KindHost, "middleware", true},
+	{regexp.MustCompile(`^service\.([^.]+)\.ingress\.tls$`), deploy.KindOther, "tls of service $1", false},
+	{regexp.MustCompile(`^service\.([^.]+)\.ingress\.redirect$`), deploy.KindOther,
+		"HTTPS redirect of service $1", false},
+	{regexp.MustCompile(`^service\.([^.]+)\.port$`), deploy.KindPort, "port of service $1", false},
+	{regexp.MustCompile(ownCheck + `\.path$`), deploy.KindPort, "check path of service $1", false},
+	{regexp.MustCompile(ownCheck + `\.header\.Host$`), deploy.KindOther, "check host of service $1", true},
+	{regexp.MustCompile(ownCheck + `\.([\w.]+)$`), deploy.KindOther, "check $2 of service $1", false},
+	{regexp.MustCompile(`^(?:(kill)_|(before)_deploy\.)timeout$`), deploy.KindOther, "$1$2 timeout", false},
+	{regexp.MustCompile(`^update\.canary$`), deploy.KindOther, "canaries", false},
+	{regexp.MustCompile(`^update\.auto_promote$`), deploy.KindOther, "automatic promotion", false},
+	{regexp.MustCompile(`^update\.fall_back_together$`), deploy.KindOther, "rollback with the others", false},
+	{regexp.MustCompile(`^update\.snapshot$`), deploy.KindOther, "snapshot before updates", true},
+	{regexp.MustCompile(`^update\.revert_data$`), deploy.KindOther, "automatic restore of data", false},
+	{regexp.MustCompile(`^update\.newer_images$`), deploy.KindOther, "newer images", false},
+	{regexp.MustCompile(`^update\.image_age$`), deploy.KindOther, "wait before an automatic update", false},
+	{regexp.MustCompile(`^volume\.(.+)\.capacity$`), deploy.KindOther, "size of volume $1", false},
+	{regexp.MustCompile(`^volume\.(.+)\.replicas$`), deploy.KindOther, "replicas of volume $1", false},
+	{sourcePath, deploy.KindVolume, "volume", false},
+	{mountPath, deploy.KindVolume, "volume at $1", false},
+	{regexp.MustCompile(`^config\.volumes$`), deploy.KindVolume, "volume", true},
+	{regexp.MustCompile(`^periodic\.crons?$`), deploy.KindOther, "schedule", false},
+	{regexp.MustCompile(`^(?:config\.(command|args)|resources\.(cpu|memory))$`), deploy.KindOther, "$1$2", false},
+	{regexp.MustCompile(`^template\."(.+)"(?:\.data)?$`), deploy.KindOther, "file $1", false},
+	{regexp.MustCompile(`^template\."(.+)"\.(.+)$`), deploy.KindOther, "$2 of file $1", false},
 }
 
 // usualField matches PATH=VALUE for the fields that a new block has by default, or from `drover deploy`.
@@ -113,8 +89,8 @@ var usualField = regexp.MustCompile(`^(?:` + strings.Join([]string{
 const checkedMeta = "meta.checked"
 
 // Describe translates the result of state.DiffJobs for two versions. items may be nil.
-func Describe(diff []state.DiffLine, before, after Version, items Items) []Change {
-	changes := []Change{}
+func Describe(diff []state.DiffLine, before, after Version, items Items) []deploy.Change {
+	changes := []deploy.Change{}
 	if len(diff) == 0 || before.Job == nil {
 		return changes
 	}
@@ -139,16 +115,16 @@ func Describe(diff []state.DiffLine, before, after Version, items Items) []Chang
 		isImplied := inWhole && (d.New == "" || usualField.MatchString(path+"="+d.New))
 
 		for _, c := range s.describe(path, d) {
-			if c.Kind == KindImage {
+			if c.Kind == deploy.KindImage {
 				c.Note = describeCommits(before, after, d)
 			}
-			if !isImplied || c.Kind != KindOther {
+			if !isImplied || c.Kind != deploy.KindOther {
 				changes = append(changes, c)
 			}
 		}
 	}
 
-	slices.SortStableFunc(changes, func(a, b Change) int {
+	slices.SortStableFunc(changes, func(a, b deploy.Change) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Task, b.Task))
 	})
 	return changes
@@ -244,8 +220,8 @@ func scopesOf(versions ...*state.Job) map[string]*scope {
 	return all
 }
 
-func (s *scope) change(kind, setting, old, updated string) Change {
-	return Change{Kind: kind, Group: s.group, Task: s.task, Setting: s.prefix + setting, Old: old, New: updated}
+func (s *scope) change(kind, setting, old, updated string) deploy.Change {
+	return deploy.Change{Kind: kind, Group: s.group, Task: s.task, Setting: s.prefix + setting, Old: old, New: updated}
 }
 
 var (
@@ -257,7 +233,7 @@ var (
 )
 
 // describe returns the changes for a line, whose path below s is given.
-func (s *scope) describe(path string, d state.DiffLine) []Change {
+func (s *scope) describe(path string, d state.DiffLine) []deploy.Change {
 	if name, isEnv := strings.CutPrefix(path, "env."); isEnv {
 		return s.describeEnv(name, d)
 	}
@@ -272,8 +248,8 @@ func (s *scope) describe(path string, d state.DiffLine) []Change {
 	case source != nil && s.mounted[source[1]] && (d.Old == "" || d.New == ""): // the line of its mount names it
 		return nil
 	case strings.HasSuffix(path, ".tags"):
-		hosts := s.listChanges(KindHost, "host", submatches(hostRule, d.Old), submatches(hostRule, d.New))
-		return append(hosts, s.change(KindOther, path, d.Old, d.New))
+		hosts := s.listChanges(deploy.KindHost, "host", submatches(hostRule, d.Old), submatches(hostRule, d.New))
+		return append(hosts, s.change(deploy.KindOther, path, d.Old, d.New))
 	}
 
 	for _, t := range terms {
@@ -287,28 +263,29 @@ func (s *scope) describe(path string, d state.DiffLine) []Change {
 				return changes
 			}
 		}
-		return []Change{s.change(t.kind, setting, d.Old, d.New)}
+		return []deploy.Change{s.change(t.kind, setting, d.Old, d.New)}
 	}
-	return []Change{s.change(KindOther, path, d.Old, d.New)}
+	return []deploy.Change{s.change(deploy.KindOther, path, d.Old, d.New)}
 }
 
-func (s *scope) describeEnv(name string, d state.DiffLine) []Change {
+func (s *scope) describeEnv(name string, d state.DiffLine) []deploy.Change {
 	secret := secretValue.FindStringSubmatch(cmp.Or(d.New, d.Old))
 	wasSecret := secretValue.MatchString(d.Old)
 
 	switch {
 	case secret == nil || (wasSecret && d.New != ""):
-		return []Change{s.change(KindEnv, "env "+name, d.Old, d.New)}
+		return []deploy.Change{s.change(deploy.KindEnv, "env "+name, d.Old, d.New)}
 	case secret[1] == envFileLabel && slices.Contains(s.namedItems, secret[2]):
 		return nil
 	case wasSecret:
-		return []Change{s.change(KindSecret, "secret", name, "")}
+		return []deploy.Change{s.change(deploy.KindSecret, "secret", name, "")}
 	}
-	return []Change{s.change(KindSecret, "secret", "", name)} // a plain value that it replaces may be the same secret
+	// A plain value that it replaces may be the same secret.
+	return []deploy.Change{s.change(deploy.KindSecret, "secret", "", name)}
 }
 
 // listChanges returns a change for each element that only one of the lists has.
-func (s *scope) listChanges(kind, setting string, old, updated []string) (changes []Change) {
+func (s *scope) listChanges(kind, setting string, old, updated []string) (changes []deploy.Change) {
 	for _, element := range old {
 		if !slices.Contains(updated, element) {
 			changes = append(changes, s.change(kind, setting, element, ""))

@@ -83,7 +83,7 @@ func classify(t *state.Task, template state.Template) (setting, path string) {
 	return "secret block " + label, text[1]
 }
 
-func (s *scope) secretChanges(items Items) (changes []Change) {
+func (s *scope) secretChanges(items Items) (changes []deploy.Change) {
 	settings := slices.AppendSeq(slices.Collect(maps.Keys(s.secrets[0])), maps.Keys(s.secrets[1]))
 	slices.Sort(settings)
 
@@ -93,10 +93,10 @@ func (s *scope) secretChanges(items Items) (changes []Change) {
 			changes = append(changes, s.variableChange(setting, old.path, updated.path, items))
 		}
 
-		names := s.listChanges(KindSecret, "secret", old.names, updated.names)
+		names := s.listChanges(deploy.KindSecret, "secret", old.names, updated.names)
 		changes = append(changes, names...)
 		if old.path != "" && updated.path != "" && old.options != updated.options && names == nil {
-			c := s.change(KindSecret, setting, "", "")
+			c := s.change(deploy.KindSecret, setting, "", "")
 			c.Note = "its options changed"
 			changes = append(changes, c)
 		}
@@ -105,8 +105,8 @@ func (s *scope) secretChanges(items Items) (changes []Change) {
 }
 
 // variableChange describes that a secret reads another variable. The path of an env file means nothing to the user.
-func (s *scope) variableChange(setting, old, updated string, items Items) Change {
-	c := s.change(KindSecret, setting, old, updated)
+func (s *scope) variableChange(setting, old, updated string, items Items) deploy.Change {
+	c := s.change(deploy.KindSecret, setting, old, updated)
 	isChosen := func(path string) bool { return path != "" && !strings.Contains(path, "/env-file/") }
 	if isChosen(old) || isChosen(updated) {
 		return c
@@ -121,7 +121,7 @@ func (s *scope) variableChange(setting, old, updated string, items Items) Change
 	}
 	if setting == "env file" {
 		byVerb := items.differences(old, updated)
-		c.Kind, c.Note = KindEnvFile, cmp.Or(describeDifferences(byVerb), c.Note)
+		c.Kind, c.Note = deploy.KindEnvFile, cmp.Or(describeDifferences(byVerb), c.Note)
 		s.namedItems = slices.Concat(byVerb["added"], byVerb["removed"])
 	}
 	return c

@@ -19,12 +19,12 @@ func (fakeInstaller) Run(ctx context.Context, _ upgrade.Agent) error {
 	return ctx.Err()
 }
 
-func (fakeInstaller) Sync(_ context.Context, order upgrade.Order) (*upgrade.Report, error) {
-	r := &upgrade.Report{Arch: "amd64", DataFree: 1 << 30, InstallFree: 1 << 30, NewVersion: "next"}
+func (fakeInstaller) Sync(_ context.Context, order api.UpgradeOrder) (*api.UpgradeReport, error) {
+	r := &api.UpgradeReport{Arch: "amd64", DataFree: 1 << 30, InstallFree: 1 << 30, NewVersion: "next"}
 	switch order.Step {
-	case upgrade.StepVerify:
+	case api.UpgradeStepVerify:
 		r.ID, r.Status = order.ID, state.UpgradeNodeVerified
-	case upgrade.StepRestart:
+	case api.UpgradeStepRestart:
 		r.ID, r.Status = order.ID, state.UpgradeNodeDone
 	}
 	return r, nil

@@ -14,7 +14,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/peers"
-	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
@@ -37,10 +36,7 @@ const (
 	pollSlack = time.Second
 )
 
-var (
-	_ apiserver.Images    = (*Manager)(nil)
-	_ runtime.ImageSource = (*Manager)(nil)
-)
+var _ runtime.ImageSource = (*Manager)(nil)
 
 // Config configures a Manager.
 type Config struct {
@@ -325,8 +321,15 @@ func (m *Manager) waitForServers(ctx context.Context) error {
 	return nil
 }
 
+// Blob is an open blob of an image.
+type Blob interface {
+	io.ReaderAt
+	io.Closer
+	Size() int64
+}
+
 // OpenBlob opens a blob of an image that this node holds.
-func (m *Manager) OpenBlob(ctx context.Context, digest string) (apiserver.ImageBlob, error) {
+func (m *Manager) OpenBlob(ctx context.Context, digest string) (Blob, error) {
 	blob, err := m.openBlob(ctx, digest)
 	if errors.Is(err, runtime.ErrNoContent) {
 		m.wake() // the cluster may still list this node as a holder

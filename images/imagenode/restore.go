@@ -4,14 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
-
-	"github.com/drover-io/drover/apiserver"
 )
 
 // restoredName satisfies the store, which imports no image without a name. The cluster's record replaces it.
 const restoredName = "drover.local/restored"
-
-var _ apiserver.ImageRestorer = (*Manager)(nil)
 
 // Restore stores an image that the cluster knows, and reports this node as a holder. No name changes.
 func (m *Manager) Restore(ctx context.Context, digest string, archive io.Reader) error {

@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/volumes/imagevolume"
 )
 
 const skeleton = deploy.Header + `job %[1]q {%[2]s
@@ -283,7 +282,7 @@ func (e *editor) open(source *state.Submission) (*hclwrite.File, error) {
 
 	e.keepScaling(declared)
 	keepResolved(declared, e.job)
-	imagevolume.CopyTo(declared, e.job)
+	keepImageVolumes(declared, e.job)
 	if diff := state.DiffJobs(declared, e.job); len(diff) > 0 {
 		return nil, uneditable("its stored job file differs from the job in " + diff[0].Path)
 	}

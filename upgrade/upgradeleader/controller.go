@@ -126,16 +126,16 @@ func rejoined(snap *state.Snapshot, n state.UpgradeNode) bool {
 }
 
 // orders returns what to send to the agents in this pass.
-func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) map[*Machine]upgrade.Order {
+func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) map[*Machine]api.UpgradeOrder {
 	u, ordered := snap.Upgrade(), inOrder(machines, snap.Upgrade().Rollback)
-	base := upgrade.Order{
+	base := api.UpgradeOrder{
 		ID: u.ID, Origin: u.Origin, Generation: snap.Generation(), Index: u.ModifyIndex,
 		Files: u.Files, Level: snap.Level(), ReadyTimeout: u.ReadyTimeout, Rollback: u.Rollback,
 	}
 	leasesExtended := c.leasesExtended(snap, ordered)
 	keepFiles := filesNeeded(u)
 
-	orders := map[*Machine]upgrade.Order{}
+	orders := map[*Machine]api.UpgradeOrder{}
 	quota := map[state.UpgradeNodeStatus]int{
 		state.UpgradeNodePending: maxVerifying, state.UpgradeNodeVerified: max(u.BatchSize, maxVerifying),
 	}
@@ -154,9 +154,9 @@ func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) 
 		order.EndLeaseExtension = !n.ExtendLeases
 		order.Step = laterStep(u, n, leasesExtended || c.cfg.Now() > n.Since+int64(leaseWait))
 		if isNext {
-			order.Step, order.Servers = upgrade.StepVerify, downloadSources(ordered, m)
+			order.Step, order.Servers = api.UpgradeStepVerify, downloadSources(ordered, m)
 		}
-		if order.Step == upgrade.StepClean && m.Server && keepFiles {
+		if order.Step == api.UpgradeStepClean && m.Server && keepFiles {
 			order.Files = nil
 		}
 
@@ -168,12 +168,12 @@ func (c *Controller) orders(snap *state.Snapshot, machines map[string]*Machine) 
 }
 
 // laterStep returns the step of a node that has been verified, or "".
-func laterStep(u *state.Upgrade, n state.UpgradeNode, leasesReady bool) upgrade.Step {
+func laterStep(u *state.Upgrade, n state.UpgradeNode, leasesReady bool) api.UpgradeStep {
 	switch {
 	case n.Status == state.UpgradeNodeRestarting && mayRestart(u.Status) && leasesReady:
-		return upgrade.StepRestart
+		return api.UpgradeStepRestart
 	case n.Status == state.UpgradeNodeDone && u.Ended():
-		return upgrade.StepClean
+		return api.UpgradeStepClean
 	}
 	return ""
 }
@@ -188,7 +188,7 @@ func filesNeeded(u *state.Upgrade) bool {
 }
 
 // isDue reports whether an order gives a node work, or the node should be polled.
-func (c *Controller) isDue(u *state.Upgrade, n state.UpgradeNode, order upgrade.Order) bool {
+func (c *Controller) isDue(u *state.Upgrade, n state.UpgradeNode, order api.UpgradeOrder) bool {
 	last := c.contacts[n.ID]
 	onlyKeepsFiles := order.Files == nil && !last.hasRecord
 	hasWork := order.Step != "" && !n.Unreachable && !onlyKeepsFiles
@@ -219,7 +219,7 @@ func downloadSources(machines []*Machine, receiver *Machine) (addrs []string) {
 }
 
 // send returns an observation for each order. It is the zero value if the agent did not respond.
-func (c *Controller) send(ctx context.Context, orders map[*Machine]upgrade.Order,
+func (c *Controller) send(ctx context.Context, orders map[*Machine]api.UpgradeOrder,
 	timeout time.Duration) map[string]observation {
 	var mu sync.Mutex
 	seen := map[string]observation{}

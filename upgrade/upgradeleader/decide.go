@@ -6,13 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/upgrade"
 )
 
 // observation is the result of sending an agent its order. The zero value means that nothing is known.
 type observation struct {
-	report      *upgrade.Report
+	report      *api.UpgradeReport
 	unreachable bool // for long enough that the upgrade does not wait
 }
 
@@ -109,7 +110,7 @@ func (d *decision) observe(n *state.UpgradeNode, o observation) {
 	}
 }
 
-func (d *decision) applyReport(n *state.UpgradeNode, r *upgrade.Report) {
+func (d *decision) applyReport(n *state.UpgradeNode, r *api.UpgradeReport) {
 	current := r.ID == d.ID
 	switch reason := d.manualReason(n, r); {
 	case r.Status == state.UpgradeNodeRestarting: // perhaps for an earlier attempt
@@ -140,7 +141,7 @@ func (d *decision) applyReport(n *state.UpgradeNode, r *upgrade.Report) {
 
 // manualReason returns why the upgrade leaves a node to an operator, or "". That does not change until the upgrade is
 // repeated, so that a version which the operator installs is not replaced.
-func (d *decision) manualReason(n *state.UpgradeNode, r *upgrade.Report) string {
+func (d *decision) manualReason(n *state.UpgradeNode, r *api.UpgradeReport) string {
 	returnsLate := n.Unreachable && !d.Active() && !d.Rollback
 	switch {
 	case n.Status == state.UpgradeNodeManual:
@@ -169,14 +170,14 @@ func (d *decision) failedLate(n *state.UpgradeNode) bool {
 }
 
 // needsNoChange reports whether an agent runs the wanted binary without having carried out an order.
-func (d *decision) needsNoChange(r *upgrade.Report) bool {
+func (d *decision) needsNoChange(r *api.UpgradeReport) bool {
 	if d.Rollback {
 		return r.ID == "" && !r.Runs(d.Files)
 	}
 	return r.Runs(d.Files)
 }
 
-func (d *decision) applyProgress(n *state.UpgradeNode, r *upgrade.Report) {
+func (d *decision) applyProgress(n *state.UpgradeNode, r *api.UpgradeReport) {
 	switch r.Status {
 	case state.UpgradeNodeDone, state.UpgradeNodeFailed:
 		d.set(n, r.Status, r.Reason)

@@ -3,8 +3,8 @@ package upgradeleader
 import (
 	"testing"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/upgrade"
 )
 
 // withWorker returns an upgrade to the binary "new" that has one node.
@@ -14,7 +14,7 @@ func withWorker(status state.UpgradeStatus, worker state.UpgradeNodeStatus) *sta
 }
 
 // afterReport returns the upgrade after its only node has sent a report twice.
-func afterReport(u state.Upgrade, r upgrade.Report) state.Upgrade {
+func afterReport(u state.Upgrade, r api.UpgradeReport) state.Upgrade {
 	for range 2 {
 		update, _ := decide(&u, 0, map[string]*Machine{"w": {ID: "w"}}, map[string]observation{"w": {report: &r}}, 1)
 		u.Status, u.Reason, u.Version = update.Status, update.Reason, update.Version
@@ -28,13 +28,13 @@ func afterReport(u state.Upgrade, r upgrade.Report) state.Upgrade {
 func TestRollbackNamesNodesThatKeepTheNewBinary(t *testing.T) {
 	const done, manual = state.UpgradeNodeDone, state.UpgradeNodeManual
 	for name, c := range map[string]struct {
-		report upgrade.Report
+		report api.UpgradeReport
 		want   state.UpgradeNodeStatus
 	}{
-		"rolled back":             {upgrade.Report{ID: "u", Status: done, Digest: "old"}, done},
-		"upgraded by hand":        {upgrade.Report{ID: "u", Status: done, Digest: "new"}, manual},
-		"refuses, never upgraded": {upgrade.Report{Refusal: "no", Digest: "old"}, done},
-		"refuses, upgraded":       {upgrade.Report{Refusal: "no", Digest: "new"}, manual},
+		"rolled back":             {api.UpgradeReport{ID: "u", Status: done, Digest: "old"}, done},
+		"upgraded by hand":        {api.UpgradeReport{ID: "u", Status: done, Digest: "new"}, manual},
+		"refuses, never upgraded": {api.UpgradeReport{Refusal: "no", Digest: "old"}, done},
+		"refuses, upgraded":       {api.UpgradeReport{Refusal: "no", Digest: "new"}, manual},
 	} {
 		u := withWorker(state.UpgradePreparing, state.UpgradeNodePending)
 		u.Rollback = true
@@ -53,7 +53,7 @@ func TestAFailureAfterFinalizationEndsWithAManualUpgrade(t *testing.T) {
 	for digest, want := range map[string]state.UpgradeNodeStatus{
 		"old": state.UpgradeNodeFailed, "new": state.UpgradeNodeDone,
 	} {
-		got := afterReport(*u, upgrade.Report{ID: "u", Status: state.UpgradeNodeFailed, Digest: digest})
+		got := afterReport(*u, api.UpgradeReport{ID: "u", Status: state.UpgradeNodeFailed, Digest: digest})
 		if got.Nodes[0].Status != want || (got.Reason == "") != (want == state.UpgradeNodeDone) {
 			t.Errorf("with the %s binary, got %+v, want a node that is %s", digest, got, want)
 		}
@@ -64,7 +64,7 @@ func TestARepeatedUpgradeHasTheVersionOfItsServers(t *testing.T) {
 	u := withWorker(state.UpgradePreparing, state.UpgradeNodePending)
 	u.Nodes[0].Server = true
 
-	report := upgrade.Report{ID: "u", Status: state.UpgradeNodeDone, Digest: "new", Version: "0.5.1"}
+	report := api.UpgradeReport{ID: "u", Status: state.UpgradeNodeDone, Digest: "new", Version: "0.5.1"}
 	if got := afterReport(*u, report).Version; got != report.Version {
 		t.Errorf("got the version %q, want %q", got, report.Version)
 	}
@@ -87,7 +87,7 @@ func TestNodeThatRejoinsAfterFinalizationIsNotRemoved(t *testing.T) {
 	for digest, want := range map[string]state.UpgradeNodeStatus{
 		"old": state.UpgradeNodeManual, "new": state.UpgradeNodeDone,
 	} {
-		if got := afterReport(*u, upgrade.Report{Digest: digest}).Nodes[0].Status; got != want {
+		if got := afterReport(*u, api.UpgradeReport{Digest: digest}).Nodes[0].Status; got != want {
 			t.Errorf("with the %s binary, the node is %s, want %s", digest, got, want)
 		}
 	}
@@ -97,7 +97,7 @@ func TestCollectedWorkerIsNotDowngraded(t *testing.T) {
 	d := &decision{Upgrade: *withWorker(state.UpgradeFinalized, state.UpgradeNodeDone)}
 	d.Nodes[0].From = "0.5.0"
 	for version, manual := range map[string]bool{"0.5.0": false, "0.7.0": true} {
-		got := d.manualReason(&state.UpgradeNode{Unreachable: true}, &upgrade.Report{Version: version})
+		got := d.manualReason(&state.UpgradeNode{Unreachable: true}, &api.UpgradeReport{Version: version})
 		if (got != "") != manual {
 			t.Errorf("version %s: got the reason %q", version, got)
 		}

@@ -65,10 +65,10 @@ func (c *Controller) Prepare(ctx context.Context, req *api.UpgradeRequest) (*sta
 }
 
 func (c *Controller) inspect(ctx context.Context, machines []*Machine, timeout time.Duration) map[string]observation {
-	orders := map[*Machine]upgrade.Order{}
+	orders := map[*Machine]api.UpgradeOrder{}
 	for _, m := range machines {
 		if !m.Down {
-			orders[m] = upgrade.Order{}
+			orders[m] = api.UpgradeOrder{}
 		}
 	}
 	return c.send(ctx, orders, timeout)
@@ -134,7 +134,7 @@ func planNode(files []state.UpgradeFile, m *Machine, o observation) api.UpgradeP
 	r := o.report
 	if r == nil {
 		n.Action = api.UpgradeOnReturn
-		if _, err := (&upgrade.Report{Arch: m.Arch}).Needs(files); err != nil && m.Arch != "" {
+		if _, err := (&api.UpgradeReport{Arch: m.Arch}).Needs(files); err != nil && m.Arch != "" {
 			n.Action, n.Reason = api.UpgradeImpossible, err.Error()
 		}
 		return n

@@ -8,7 +8,6 @@ import (
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
-	"github.com/drover-io/drover/upgrade"
 )
 
 func TestPlan(t *testing.T) {
@@ -17,7 +16,7 @@ func TestPlan(t *testing.T) {
 		{Arch: "riscv64", Digest: "unused", Size: 1},
 	}}
 	type cluster struct {
-		follower, worker *upgrade.Report
+		follower, worker *api.UpgradeReport
 		third            *Machine
 		workerIsAbsent   bool
 	}
@@ -39,7 +38,9 @@ func TestPlan(t *testing.T) {
 		"a dead server": {func(c *cluster) { c.third.CaughtUp = false }, api.UpgradeNow, "lose quorum", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			report := func() *upgrade.Report { return &upgrade.Report{Arch: "amd64", DataFree: 1e9, InstallFree: 1e9} }
+			report := func() *api.UpgradeReport {
+				return &api.UpgradeReport{Arch: "amd64", DataFree: 1e9, InstallFree: 1e9}
+			}
 			server := func(id string) *Machine { return &Machine{ID: id, Server: true, Voter: true, CaughtUp: true} }
 			in := cluster{follower: report(), worker: report(), third: server("s3")}
 			c.change(&in)
@@ -70,7 +71,7 @@ func TestALateNodeKeepsABinaryThatAnOperatorInstalled(t *testing.T) {
 	for version, want := range map[string]state.UpgradeNodeStatus{
 		"0.5.0": state.UpgradeNodePending, "0.9.0": state.UpgradeNodeManual,
 	} {
-		seen := map[string]observation{"w": {report: &upgrade.Report{Version: version}}}
+		seen := map[string]observation{"w": {report: &api.UpgradeReport{Version: version}}}
 		update, _ := decide(u, 0, map[string]*Machine{"w": {ID: "w"}}, seen, 1)
 		if got := update.Nodes[0].Status; got != want {
 			t.Errorf("a node that returns with %s is %s, want %s", version, got, want)

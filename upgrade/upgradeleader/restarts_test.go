@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/upgrade"
 )
 
 // rollingUpgrade holds the arguments of decide.
@@ -40,7 +40,7 @@ func (u *rollingUpgrade) set(ids string, status state.UpgradeNodeStatus) {
 	for i, n := range u.Nodes {
 		if strings.Contains(ids, n.ID) {
 			u.Nodes[i].Status = status
-			u.seen[n.ID] = observation{report: &upgrade.Report{ID: u.ID, Status: status}}
+			u.seen[n.ID] = observation{report: &api.UpgradeReport{ID: u.ID, Status: status}}
 		}
 	}
 }
@@ -133,12 +133,12 @@ func TestRestartExtendsLeases(t *testing.T) {
 func TestExtensionLastsUntilTheNodeGivesItUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		node   state.UpgradeNode
-		report *upgrade.Report
+		report *api.UpgradeReport
 		want   string
 	}{
-		"given up":      {state.UpgradeNode{LeasesUntil: 9}, &upgrade.Report{}, ""},
-		"still held":    {state.UpgradeNode{LeasesUntil: 9}, &upgrade.Report{LeasesExtended: true}, "a"},
-		"still offered": {state.UpgradeNode{LeasesUntil: 9, ExtendLeases: true}, &upgrade.Report{}, "a"},
+		"given up":      {state.UpgradeNode{LeasesUntil: 9}, &api.UpgradeReport{}, ""},
+		"still held":    {state.UpgradeNode{LeasesUntil: 9}, &api.UpgradeReport{LeasesExtended: true}, "a"},
+		"still offered": {state.UpgradeNode{LeasesUntil: 9, ExtendLeases: true}, &api.UpgradeReport{}, "a"},
 		"no response":   {state.UpgradeNode{LeasesUntil: 9}, nil, "a"},
 		"expired":       {state.UpgradeNode{LeasesUntil: 1}, nil, ""},
 	} {
@@ -180,7 +180,7 @@ func TestSurveyRemembersEarlierRounds(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cluster, servers := st.New(t, st.Restored), []*Machine{{ID: "a", Server: true}}
 		survey := new(leaseSurvey)
-		round := func(name string, r upgrade.Report, want bool) {
+		round := func(name string, r api.UpgradeReport, want bool) {
 			snap := cluster.Snapshot()
 			survey = survey.updated(snap, servers, map[string]observation{"a": {report: &r}}, time.Now())
 			if got := survey.clear(snap); got != want {
@@ -188,13 +188,13 @@ func TestSurveyRemembersEarlierRounds(t *testing.T) {
 			}
 		}
 
-		round("extended", upgrade.Report{LeasesExtended: true}, false)
-		round("the task may be stopping", upgrade.Report{}, false)
+		round("extended", api.UpgradeReport{LeasesExtended: true}, false)
+		round("the task may be stopping", api.UpgradeReport{}, false)
 		time.Sleep(state.LeaseFenceAfter + 1)
-		round("the task has stopped", upgrade.Report{}, true)
+		round("the task has stopped", api.UpgradeReport{}, true)
 
 		cluster.Add(&state.Upgrade{Status: state.UpgradeRunning})
-		round("the state has an upgrade", upgrade.Report{}, false)
+		round("the state has an upgrade", api.UpgradeReport{}, false)
 	})
 }
 
@@ -208,7 +208,7 @@ func TestSurveyNeedsHalfOfTheEarlierServers(t *testing.T) {
 
 	snap, seen := cluster.Snapshot(), map[string]observation{}
 	for _, m := range servers {
-		seen[m.ID] = observation{report: &upgrade.Report{}}
+		seen[m.ID] = observation{report: &api.UpgradeReport{}}
 		if got := new(leaseSurvey).updated(snap, servers, seen, time.Now()).clear(snap); got != (len(seen) >= 2) {
 			t.Errorf("after %d of 5 responses, clear() = %t", len(seen), got)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/upgrade"
@@ -51,10 +52,10 @@ func (c *Controller) surveyLeases(ctx context.Context, snap *state.Snapshot) {
 	}
 
 	machines := inOrder(machinesOf(snap, c.cfg.Servers()), false)
-	queries := map[*Machine]upgrade.Order{}
+	queries := map[*Machine]api.UpgradeOrder{}
 	for _, m := range machines {
 		if m.Addr != "" || !m.Down {
-			queries[m] = upgrade.Order{}
+			queries[m] = api.UpgradeOrder{}
 		}
 	}
 	seen := c.send(ctx, queries, requestTimeout)

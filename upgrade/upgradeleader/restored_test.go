@@ -4,15 +4,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/upgrade"
 )
 
 func TestOnlyEarlierServersRuleOutExtendedLeases(t *testing.T) {
 	snap := state.NewStore().Snapshot().Refounded(state.TrustedNode{NodeID: "new", Server: true}, "epoch", 1, 1)
 	machines := []*Machine{{ID: "new", Server: true}, {ID: "old", Server: true}, {ID: "worker"}}
 
-	type reports = map[string]*upgrade.Report
+	type reports = map[string]*api.UpgradeReport
 	for name, tc := range map[string]struct {
 		reports reports
 		want    bool

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/upgrade"
 	"github.com/drover-io/drover/upgrade/internal/ospackage"
@@ -45,7 +46,7 @@ type Installer struct {
 	format   *string // see packageFormat
 
 	mu         sync.Mutex
-	order      upgrade.Order
+	order      api.UpgradeOrder
 	record     record // as stored, unless a failure could not be stored
 	restarting bool   // Run has begun to carry out an order to restart
 	packageErr error  // why the package of a restored binary is not installed
@@ -191,7 +192,7 @@ func (in *Installer) logError(work string, err error) {
 }
 
 // Sync implements upgrade.Installer.
-func (in *Installer) Sync(ctx context.Context, order upgrade.Order) (*upgrade.Report, error) {
+func (in *Installer) Sync(ctx context.Context, order api.UpgradeOrder) (*api.UpgradeReport, error) {
 	report, err := in.describe(ctx)
 	if err != nil {
 		return nil, err
@@ -230,7 +231,7 @@ func (in *Installer) Sync(ctx context.Context, order upgrade.Order) (*upgrade.Re
 }
 
 // describe returns the part of a report that does not depend on an order.
-func (in *Installer) describe(ctx context.Context) (*upgrade.Report, error) {
+func (in *Installer) describe(ctx context.Context) (*api.UpgradeReport, error) {
 	digest, err := in.digest()
 	if err != nil {
 		return nil, err
@@ -240,7 +241,7 @@ func (in *Installer) describe(ctx context.Context) (*upgrade.Report, error) {
 		return nil, err
 	}
 
-	r := &upgrade.Report{Digest: digest, Size: info.Size(), Arch: runtime.GOARCH}
+	r := &api.UpgradeReport{Digest: digest, Size: info.Size(), Arch: runtime.GOARCH}
 	r.DataFree, r.InstallFree = freeSpace(in.cfg.DataDir), freeSpace(filepath.Dir(in.path))
 	if err := unix.Access(filepath.Dir(in.path), unix.W_OK); err != nil {
 		r.Refusal = fmt.Sprintf("its agent cannot replace %s: %v", in.path, err)

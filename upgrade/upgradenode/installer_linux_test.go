@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/proc"
@@ -73,7 +74,7 @@ func runTestAgent(dir string) error {
 
 	go func() {
 		for ctx := context.Background(); pause.For(ctx, 50*time.Millisecond) == nil; {
-			var order upgrade.Order
+			var order api.UpgradeOrder
 			data, _ := os.ReadFile(filepath.Join(dir, "order"))
 			_ = json.Unmarshal(data, &order)
 			report, _ := in.Sync(ctx, order)
@@ -106,7 +107,7 @@ type machine struct {
 	dir, old string // old is the digest of the first binary
 	content  []byte
 	pid      int
-	order    upgrade.Order
+	order    api.UpgradeOrder
 }
 
 func newMachine(t *testing.T) *machine {
@@ -150,19 +151,19 @@ func (m *machine) upgradeTo(behavior string, timeout time.Duration) string {
 		m.t.Fatal(err)
 	}
 
-	m.order = upgrade.Order{ID: "u", Origin: "u", ReadyTimeout: timeout}
+	m.order = api.UpgradeOrder{ID: "u", Origin: "u", ReadyTimeout: timeout}
 	m.order.Files = []state.UpgradeFile{{Arch: runtime.GOARCH, Digest: digest, Size: int64(len(content))}}
 	m.verifyAndRestart()
 	return digest
 }
 
 func (m *machine) verifyAndRestart() {
-	m.send(upgrade.StepVerify)
-	m.await(func(r upgrade.Report) bool { return r.ID == m.order.ID })
-	m.send(upgrade.StepRestart)
+	m.send(api.UpgradeStepVerify)
+	m.await(func(r api.UpgradeReport) bool { return r.ID == m.order.ID })
+	m.send(api.UpgradeStepRestart)
 }
 
-func (m *machine) send(step upgrade.Step) {
+func (m *machine) send(step api.UpgradeStep) {
 	m.order.Step = step
 	data, _ := json.Marshal(m.order)
 	if err := atomicfile.Write(filepath.Join(m.dir, "order"), data, atomicfile.Options{}); err != nil {
@@ -170,13 +171,13 @@ func (m *machine) send(step upgrade.Step) {
 	}
 }
 
-func (m *machine) await(want func(upgrade.Report) bool) (r upgrade.Report) {
+func (m *machine) await(want func(api.UpgradeReport) bool) (r api.UpgradeReport) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), 2*time.Minute)
 	defer cancel()
 
 	for pause.For(ctx, 50*time.Millisecond) == nil {
-		r = upgrade.Report{}
+		r = api.UpgradeReport{}
 		data, _ := os.ReadFile(filepath.Join(m.dir, "report"))
 		if json.Unmarshal(data, &r) == nil && want(r) {
 			return r
@@ -187,9 +188,9 @@ func (m *machine) await(want func(upgrade.Report) bool) (r upgrade.Report) {
 }
 
 // awaitStatus waits until the agent runs the binary with a digest, and checks that this is the installed one.
-func (m *machine) awaitStatus(status state.UpgradeNodeStatus, digest string) upgrade.Report {
+func (m *machine) awaitStatus(status state.UpgradeNodeStatus, digest string) api.UpgradeReport {
 	m.t.Helper()
-	r := m.await(func(r upgrade.Report) bool { return r.Status == status && r.Digest == digest })
+	r := m.await(func(r api.UpgradeReport) bool { return r.Status == status && r.Digest == digest })
 	if installed, err := upgrade.DigestOf(m.binary()); installed != digest {
 		m.t.Errorf("the installed binary is %s, %v; want %s", installed, err, digest)
 	}
@@ -221,7 +222,7 @@ func TestOnlyAServerThatChangesSavesASnapshot(t *testing.T) {
 	if err := files.Put(target, strings.NewReader("")); err != nil {
 		t.Fatal(err)
 	}
-	order := upgrade.Order{Files: []state.UpgradeFile{{Digest: target}}}
+	order := api.UpgradeOrder{Files: []state.UpgradeFile{{Digest: target}}}
 
 	for running, want := range map[string]bool{"old": true, target: false} {
 		saved := false
@@ -231,7 +232,7 @@ func TestOnlyAServerThatChangesSavesASnapshot(t *testing.T) {
 			return nil
 		}}
 
-		err := in.fetch(t.Context(), order, &upgrade.Report{Digest: running}, &record{})
+		err := in.fetch(t.Context(), order, &api.UpgradeReport{Digest: running}, &record{})
 		if err != nil || saved != want {
 			t.Errorf("a server that runs %s: saved %v, %v; want %v", running, saved, err, want)
 		}
@@ -270,8 +271,8 @@ func TestUpgradeAndRollbackKeepTheProcess(t *testing.T) {
 		t.Errorf("the agent has the PID %d, want %d", got, m.pid)
 	}
 
-	m.send(upgrade.StepClean)
-	m.await(func(r upgrade.Report) bool { return r.ID == "" })
+	m.send(api.UpgradeStepClean)
+	m.await(func(r api.UpgradeReport) bool { return r.ID == "" })
 	if _, err := os.Stat(directoryOf(m.dir).path(previousFile)); err == nil {
 		t.Error("the copy of the previous binary remains")
 	}
@@ -284,7 +285,7 @@ func TestSecondCrashOfAReadyAgentRestoresThePreviousBinary(t *testing.T) {
 	m.awaitStatus(state.UpgradeNodeDone, digest)
 
 	_ = syscall.Kill(m.pid, syscall.SIGKILL)
-	m.await(func(upgrade.Report) bool { return m.agentPID() != m.pid && m.agentPID() != 0 })
+	m.await(func(api.UpgradeReport) bool { return m.agentPID() != m.pid && m.agentPID() != 0 })
 	m.awaitStatus(state.UpgradeNodeDone, digest)
 
 	_ = syscall.Kill(m.agentPID(), syscall.SIGKILL)
@@ -303,7 +304,7 @@ func TestNewBinaryRestoresThePreviousOneWithoutAWatchdog(t *testing.T) {
 	m.awaitStatus(state.UpgradeNodeRestarting, m.upgradeTo(neverReady, time.Minute))
 
 	_ = syscall.Kill(-m.pid, syscall.SIGKILL)
-	m.await(func(upgrade.Report) bool { return !processOf(m.pid).running() })
+	m.await(func(api.UpgradeReport) bool { return !processOf(m.pid).running() })
 	m.start()
 	m.wantFailure("the new agent exited")
 }

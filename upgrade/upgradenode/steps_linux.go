@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -75,7 +76,7 @@ func (in *runner) sendHeartbeats(ctx context.Context) {
 func (in *runner) step(ctx context.Context) error {
 	in.mu.Lock()
 	order, r := in.order, in.record
-	in.restarting = order.Step == upgrade.StepRestart && order.ID == r.ID && r.Phase == verified
+	in.restarting = order.Step == api.UpgradeStepRestart && order.ID == r.ID && r.Phase == verified
 	restarting := in.restarting
 	in.mu.Unlock()
 
@@ -90,9 +91,9 @@ func (in *runner) step(ctx context.Context) error {
 		in.fail(ctx, order, err)
 	case r.StalePackage && time.Since(in.packageTried) > packageRetryInterval:
 		in.reinstallPackage(ctx, r)
-	case order.Step == upgrade.StepVerify && order.ID != r.ID:
+	case order.Step == api.UpgradeStepVerify && order.ID != r.ID:
 		in.fail(ctx, order, in.verify(ctx, order, r))
-	case order.Step == upgrade.StepClean && !r.StalePackage:
+	case order.Step == api.UpgradeStepClean && !r.StalePackage:
 		in.logError("delete the files of the upgrade", in.clean(order))
 	case r.Watched && time.Since(in.started) > r.ReadyTimeout+watchPeriod:
 		in.logError("stop the watchdog of the upgrade", in.change(func(r *record) error {
@@ -104,7 +105,7 @@ func (in *runner) step(ctx context.Context) error {
 }
 
 // fail records that an order has failed, unless err is nil or the agent is stopping.
-func (in *runner) fail(ctx context.Context, order upgrade.Order, err error) {
+func (in *runner) fail(ctx context.Context, order api.UpgradeOrder, err error) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
@@ -127,7 +128,7 @@ func (in *runner) fail(ctx context.Context, order upgrade.Order, err error) {
 }
 
 // verify prepares everything that a restart needs, and changes nothing outside the data directory.
-func (in *runner) verify(ctx context.Context, order upgrade.Order, old record) error {
+func (in *runner) verify(ctx context.Context, order api.UpgradeOrder, old record) error {
 	self, err := in.describe(ctx)
 	if err != nil {
 		return err
@@ -166,7 +167,7 @@ func (in *runner) verify(ctx context.Context, order upgrade.Order, old record) e
 
 // fetch downloads the files of an upgrade and sets the record's target. A server gets all files, so that the upgrade
 // does not depend on one machine, and saves a snapshot unless it already runs the target.
-func (in *runner) fetch(ctx context.Context, order upgrade.Order, self *upgrade.Report, r *record) error {
+func (in *runner) fetch(ctx context.Context, order api.UpgradeOrder, self *api.UpgradeReport, r *record) error {
 	files, err := self.Needs(order.Files)
 	switch {
 	case self.Runs(order.Files):
@@ -221,7 +222,7 @@ func retry(ctx context.Context, work func() error) error {
 }
 
 // validate checks that the target runs on this machine and accepts the agent's configuration.
-func (in *runner) validate(ctx context.Context, order upgrade.Order, r *record) error {
+func (in *runner) validate(ctx context.Context, order api.UpgradeOrder, r *record) error {
 	if digest, err := upgrade.DigestOf(r.TargetFile); err != nil || digest != r.Target {
 		return fmt.Errorf("read %s: %w", r.TargetFile, errs.First(err, upgrade.ErrDigest))
 	}
@@ -242,7 +243,7 @@ func (in *runner) validate(ctx context.Context, order upgrade.Order, r *record) 
 }
 
 // savePrevious copies the running binary and its package, unless an earlier attempt of this upgrade has.
-func (in *runner) savePrevious(ctx context.Context, self *upgrade.Report, r *record) error {
+func (in *runner) savePrevious(ctx context.Context, self *api.UpgradeReport, r *record) error {
 	if r.Previous != "" {
 		return nil
 	}
@@ -376,7 +377,7 @@ func (in *runner) reinstallPackage(ctx context.Context, r record) {
 }
 
 // clean deletes the files of an upgrade that has ended. Those that were uploaded for the next one stay.
-func (in *runner) clean(order upgrade.Order) error {
+func (in *runner) clean(order api.UpgradeOrder) error {
 	format := in.current().Format
 	if err := in.change(func(r *record) error {
 		r.Watched, r.Previous = false, ""

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/upgrade"
@@ -47,7 +48,7 @@ func verifiedRunner(t *testing.T) *runner {
 	dir := t.TempDir()
 	in := &runner{started: time.Now(), Installer: &Installer{
 		dir: directoryOf(dir), files: upgrade.FilesOf(dir), path: dir + "/drover", format: new(string),
-		order: upgrade.Order{ID: "u", Origin: "u", Step: upgrade.StepRestart, Level: 2},
+		order: api.UpgradeOrder{ID: "u", Origin: "u", Step: api.UpgradeStepRestart, Level: 2},
 		cfg: Config{DataDir: dir, Logger: hclog.NewNullLogger(),
 			Validate: func(context.Context, string) (string, int, error) { return "2", 2, nil }},
 	}}
@@ -87,7 +88,7 @@ func TestOnlyAVerifiedOrderIsInstalled(t *testing.T) {
 		want string
 	}{
 		"verified":             {func(*runner) {}, "new"},
-		"no order to restart":  {func(in *runner) { in.order.Step = upgrade.StepVerify }, "old"},
+		"no order to restart":  {func(in *runner) { in.order.Step = api.UpgradeStepVerify }, "old"},
 		"another order":        {func(in *runner) { in.order.ID = "other" }, "old"},
 		"failed":               {func(in *runner) { in.record.Phase = failed }, "old"},
 		"edited configuration": {func(in *runner) { in.cfg.Validate = reject }, "old"},
@@ -130,7 +131,7 @@ func TestRollbackVerifiesThePreviousBinary(t *testing.T) {
 func TestRepeatedUpgradeKeepsThePreviousBinary(t *testing.T) {
 	in := installedRunner(t)
 	old := in.record
-	order := upgrade.Order{ID: "again", Origin: "again", Files: []state.UpgradeFile{{Digest: old.Target}}}
+	order := api.UpgradeOrder{ID: "again", Origin: "again", Files: []state.UpgradeFile{{Digest: old.Target}}}
 
 	must(t, in.verify(t.Context(), order, old))
 	if r := in.record; r.Phase != done || r.Previous != old.Previous || !r.Watched {
@@ -141,7 +142,7 @@ func TestRepeatedUpgradeKeepsThePreviousBinary(t *testing.T) {
 func TestCleanWaitsForThePreviousPackage(t *testing.T) {
 	for stale, want := range map[bool]string{false: "", true: "old"} {
 		in := verifiedRunner(t)
-		in.order.Step, in.record.StalePackage = upgrade.StepClean, stale
+		in.order.Step, in.record.StalePackage = api.UpgradeStepClean, stale
 		in.packageTried = time.Now().Add(time.Hour)
 
 		must(t, in.step(t.Context()))
@@ -175,7 +176,7 @@ func TestUpgradeIsDoneOnceTheAgentStaysReady(t *testing.T) {
 
 func TestOlderOrdersAreIgnored(t *testing.T) {
 	in := verifiedRunner(t)
-	for _, order := range []upgrade.Order{
+	for _, order := range []api.UpgradeOrder{
 		{ID: "newest", Generation: 1, Index: 5}, {ID: "older", Generation: 1, Index: 4}, {ID: "undone", Index: 9},
 		{Generation: 2},
 	} {
@@ -192,7 +193,7 @@ func TestReplacedBinaryIsNotReportedAsUpgraded(t *testing.T) {
 		"new": state.UpgradeNodeDone, "other": state.UpgradeNodeFailed,
 	} {
 		writeBinary(t, in.path, content)
-		if report, err := in.Sync(t.Context(), upgrade.Order{}); err != nil || report.Status != want {
+		if report, err := in.Sync(t.Context(), api.UpgradeOrder{}); err != nil || report.Status != want {
 			t.Errorf("%s: got %+v, %v", content, report, err)
 		}
 	}
@@ -242,10 +243,10 @@ func TestDamagedPreviousBinaryIsNotRestored(t *testing.T) {
 func TestUpgradeNeedsFreeSpace(t *testing.T) {
 	in := verifiedRunner(t)
 	in.agent.Download = func(context.Context, state.UpgradeFile, []string) error { return nil }
-	order := upgrade.Order{Files: []state.UpgradeFile{{Digest: in.record.Target, Size: 10}}}
+	order := api.UpgradeOrder{Files: []state.UpgradeFile{{Digest: in.record.Target, Size: 10}}}
 
 	for free, want := range map[int64]bool{100: true, 1: false} {
-		err := in.fetch(t.Context(), order, &upgrade.Report{DataFree: free, InstallFree: free}, &record{})
+		err := in.fetch(t.Context(), order, &api.UpgradeReport{DataFree: free, InstallFree: free}, &record{})
 		if (err == nil) != want {
 			t.Errorf("with %d free bytes: %v", free, err)
 		}

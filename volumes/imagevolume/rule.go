@@ -299,15 +299,8 @@ func (r *rule) allowOneWriter(g *state.TaskGroup) error {
 	if _, startsFirst := g.Surge(); startsFirst || (g.Update.Canary > 0 && isNews) {
 		r.warnf("group %q keeps data in its image's VOLUME, so an update stops the old allocation first", g.Name)
 	}
-	stopFirst(g)
+	g.StopFirst()
 	return nil
-}
-
-func stopFirst(g *state.TaskGroup) {
-	g.Update.Canary, g.Update.AutoPromote = 0, false
-	if _, startsFirst := g.Surge(); startsFirst {
-		g.Update.MaxSurge = nil
-	}
 }
 
 // dropped returns a warning for each existing image volume that the next version does not mount.

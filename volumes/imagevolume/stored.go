@@ -20,31 +20,6 @@ func Without(j *state.Job) *state.Job {
 	return &bare
 }
 
-// CopyTo gives a job that was parsed from a stored file what Keep has done to the stored job.
-func CopyTo(parsed, stored *state.Job) {
-	for _, from := range stored.TaskGroups {
-		g := parsed.Group(from.Name)
-		if g == nil || !from.HasImageVolumes() {
-			continue
-		}
-
-		*g = g.WithoutImageVolumes()
-		added := maps.Clone(from.Volumes)
-		maps.DeleteFunc(added, func(_ string, r state.VolumeRequest) bool { return !r.ForImage() })
-		maps.Copy(added, g.Volumes)
-		g.Volumes = added
-		stopFirst(g)
-
-		for _, source := range from.Tasks {
-			for _, m := range source.VolumeMounts {
-				if t := g.Task(source.Name); t != nil && m.ForImage() {
-					t.VolumeMounts = append(t.VolumeMounts, m)
-				}
-			}
-		}
-	}
-}
-
 // CheckKept returns a *Refusal if a version lacks a volume that Keep would carry over from the stored job. It is for
 // the versions that are stored again as they are.
 func CheckKept(snap *state.Snapshot, version *state.Job) error {

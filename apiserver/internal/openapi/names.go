@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apiserver/internal/listing"
-	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/state/site"
 )
 
@@ -24,7 +24,11 @@ func componentName(t reflect.Type) string {
 		return "ApiScalingEvent"
 	case reflect.TypeFor[api.ScalingOverride]():
 		return "ApiScalingOverride"
-	case reflect.TypeFor[jobchange.Change]():
+	case reflect.TypeFor[api.UpgradeOrder]():
+		return "Order"
+	case reflect.TypeFor[api.UpgradeReport]():
+		return "Report"
+	case reflect.TypeFor[deploy.Change]():
 		return "JobChange"
 	case reflect.TypeFor[site.Probe]():
 		return "SiteProbe"

@@ -30,6 +30,7 @@ type Config struct {
 	Commit   func(context.Context, state.Command) error
 	Explain  verdict.Explainer
 	Unseal   stacksource.Cipher
+	Decrypt  func(*state.Snapshot, *state.Variable) (*api.Variable, error)
 	Serve    stacksource.ServeFunc
 	Tools    Tools
 	DataDir  string

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/apply/git/gitapply"
 	"github.com/drover-io/drover/apply/git/gitfetch"
 	"github.com/drover-io/drover/apply/git/stacksource"
@@ -116,7 +115,7 @@ func (w *worker) apply(
 
 	src := w.initial
 	if v := snap.Variable(src.Namespace, stacksource.EnvPath(src.Name)); v != nil {
-		env, err := apiserver.DecryptVariable(snap, v, w.cfg.Unseal)
+		env, err := w.cfg.Decrypt(snap, v)
 		if err != nil {
 			return transient(err)
 		}

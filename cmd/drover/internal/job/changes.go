@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
@@ -16,7 +17,7 @@ import (
 type Difference struct {
 	From, To uint64
 	Diff     []state.DiffLine
-	Settings []jobchange.Change `json:",omitempty"`
+	Settings []deploy.Change `json:",omitempty"`
 
 	before, after *state.Job
 }
@@ -60,11 +61,11 @@ func (d *Difference) WriteRevert(w io.Writer) (listed bool) {
 		return now != nil && next != nil && (next.Count == now.Count || next.Scaling.Automatic())
 	}
 
-	changes := slices.DeleteFunc(slices.Clone(d.Settings), func(c jobchange.Change) bool {
+	changes := slices.DeleteFunc(slices.Clone(d.Settings), func(c deploy.Change) bool {
 		g := d.before.Group(c.Group)
 		// Its older image may not read the newer data.
 		keepsData := g != nil && (g.KeepsData() || len(g.Update.SnapshotVolumes()) > 0)
-		return (c.Kind == jobchange.KindImage && !keepsData) || (c.Kind == jobchange.KindCount && keepsCount(c.Group))
+		return (c.Kind == deploy.KindImage && !keepsData) || (c.Kind == deploy.KindCount && keepsCount(c.Group))
 	})
 	if len(changes) > 0 {
 		fmt.Fprintf(w, "Reverting job %q to version %d changes these settings:\n", d.after.ID, d.To)

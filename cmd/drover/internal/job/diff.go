@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/apply/jobchange"
+	"github.com/drover-io/drover/api/deploy"
 )
 
 // WritePlanned prints the settings that a plan for the parsed files changes.
@@ -16,7 +16,7 @@ func (f *FileOptions) WritePlanned(w io.Writer, indent string, plan *api.JobPlan
 	}
 }
 
-func writeChanges(w io.Writer, indent string, changes []jobchange.Change) {
+func writeChanges(w io.Writer, indent string, changes []deploy.Change) {
 	oneLine := strings.NewReplacer("\n", `\n`, "\r", `\r`) // templates and scripts span several lines
 	for _, c := range changes {
 		c.Old, c.New = oneLine.Replace(c.Old), oneLine.Replace(c.New)

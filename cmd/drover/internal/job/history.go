@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/apply/jobchange"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
@@ -22,8 +22,8 @@ type jobVersion struct {
 	*state.Job
 	Diff []state.DiffLine `json:",omitempty"` // changes since the previous stored version
 
-	Settings []jobchange.Change `json:",omitempty"` // Diff in the user's terms
-	Commit   string             `json:",omitempty"` // from which its images were built
+	Settings []deploy.Change `json:",omitempty"` // Diff in the user's terms
+	Commit   string          `json:",omitempty"` // from which its images were built
 }
 
 func newJobHistory(a *cli.App) *cobra.Command {

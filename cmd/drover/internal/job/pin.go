@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
-	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
@@ -173,8 +172,8 @@ func UncheckedImages(pins []api.ImagePin) string {
 }
 
 // imageDiff formats an image change with short digests. It returns "" if d does not change a pinned image.
-func imageDiff(d jobchange.Change) string {
-	if d.Kind != jobchange.KindImage {
+func imageDiff(d deploy.Change) string {
+	if d.Kind != deploy.KindImage {
 		return ""
 	}
 	oldName, oldDigest, oldPinned := strings.Cut(d.Old, "@")

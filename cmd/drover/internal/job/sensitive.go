@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/apply/jobchange"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -34,7 +34,7 @@ func (f *FileOptions) parseSensitive(src jobspecs.Source, in jobspecs.Inputs) (*
 }
 
 // hideSensitive removes both values of the settings that a sensitive input variable reaches.
-func (f *FileOptions) hideSensitive(changes []jobchange.Change) []jobchange.Change {
+func (f *FileOptions) hideSensitive(changes []deploy.Change) []deploy.Change {
 	for i, c := range changes {
 		reveals := func(text string) bool {
 			encoded, _ := json.Marshal(text) // as in a list

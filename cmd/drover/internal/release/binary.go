@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/upgrade"
+	"github.com/drover-io/drover/api"
 )
 
 const gzipMagic = "\x1f\x8b"
@@ -98,7 +98,7 @@ func extract(w io.Writer, archive io.Reader) error {
 		return damaged(err)
 	}
 
-	content := io.LimitReader(unzipped, 2*upgrade.MaxFileBytes)
+	content := io.LimitReader(unzipped, 2*api.MaxUpgradeFileBytes)
 	for files := tar.NewReader(content); ; {
 		h, err := files.Next()
 		switch {
@@ -108,7 +108,7 @@ func extract(w io.Writer, archive io.Reader) error {
 			return damaged(err)
 		case path.Clean(h.Name) != "drover" || h.Typeflag != tar.TypeReg:
 			continue
-		case h.Size > upgrade.MaxFileBytes:
+		case h.Size > api.MaxUpgradeFileBytes:
 			return errTooLarge
 		}
 

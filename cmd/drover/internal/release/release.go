@@ -12,12 +12,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/upgrade"
 )
 
-var errTooLarge = fmt.Errorf("it exceeds %d MiB", upgrade.MaxFileBytes>>20)
+var errTooLarge = fmt.Errorf("it exceeds %d MiB", api.MaxUpgradeFileBytes>>20)
 
 // Options configures how a release is read.
 type Options struct {
@@ -209,11 +209,11 @@ func (r *Release) copy(ctx context.Context, w io.Writer, from location) error {
 		return err
 	}
 	defer body.Close()
-	if size > upgrade.MaxFileBytes {
+	if size > api.MaxUpgradeFileBytes {
 		return errTooLarge
 	}
 
-	content := io.LimitReader(body, upgrade.MaxFileBytes+1)
+	content := io.LimitReader(body, api.MaxUpgradeFileBytes+1)
 	if from.url != nil && r.options.Progress != nil {
 		var done func()
 		content, done = r.options.Progress(from.base(), content, size)
@@ -221,7 +221,7 @@ func (r *Release) copy(ctx context.Context, w io.Writer, from location) error {
 	}
 
 	n, err := io.Copy(w, content)
-	if n > upgrade.MaxFileBytes {
+	if n > api.MaxUpgradeFileBytes {
 		return errTooLarge
 	}
 	return err

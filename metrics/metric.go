@@ -1,4 +1,4 @@
-package apiserver
+package metrics
 
 import (
 	"slices"
@@ -30,25 +30,8 @@ const (
 	OnClient = "client"
 )
 
-// Metrics returns the metrics of the HTTP server. Package agent adds its own.
-func Metrics() []Metric {
-	route := []string{"route"}
-	return []Metric{
-		{"drover_http_requests_total", KindCounter, "", []string{"route", "code"}, OnAgent,
-			"HTTP requests served, by route and HTTP status; the status is aborted if the connection was interrupted."},
-		{"drover_http_request_seconds", KindHistogram, "seconds", route, OnAgent,
-			"Time to serve a request, including blocking queries and streams."},
-		{"drover_http_forwarded_total", KindCounter, "", route, OnAgent, "HTTP requests forwarded to another agent."},
-		{"drover_http_panics_total", KindCounter, "", nil, OnAgent,
-			"Handlers that panicked; each is a bug in Drover."},
-		{"drover_http_slow_readers_total", KindCounter, "", nil, OnAgent,
-			"Event stream clients that were disconnected because they fell behind."},
-		{"drover_http_watchers", KindGauge, "", nil, OnAgent, "Blocking queries that are currently waiting."},
-	}
-}
-
-// MetricNamed returns the named metric from list, or the zero Metric if it is not found.
-func MetricNamed(list []Metric, name string) Metric {
+// Named returns the named metric from list, or the zero Metric if it is not found.
+func Named(list []Metric, name string) Metric {
 	for _, m := range list {
 		if m.Name == name {
 			return m
