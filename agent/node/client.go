@@ -29,6 +29,7 @@ import (
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/csi"
 	"github.com/drover-io/drover/volumes/csi/csinode"
+	"github.com/drover-io/drover/volumes/dirvolume"
 	"github.com/drover-io/drover/volumes/pool/poolnode"
 	"github.com/drover-io/drover/volumes/shares"
 )
@@ -93,7 +94,7 @@ type Client struct {
 	drivers       map[string]runtime.Driver
 	cpusets       *runtime.Cpusets   // nil if the node cannot reserve cores
 	images        *imagenode.Manager // nil if no driver stores images
-	volumes       *volumeManager
+	volumes       *dirvolume.Manager
 	pool          *poolnode.Manager
 	volumeData    *backupnode.Manager
 	backups       *backupnode.Backups
@@ -147,7 +148,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c.replaceContainerdEarly(ctx)
 	c.images = c.openImages()
 	c.prober = newProber(c)
-	c.volumes = openVolumes(filepath.Join(cfg.DataDir, "volumes"), cfg.Peers, c.log, c.dockerVolume)
+	c.volumes = dirvolume.Open(filepath.Join(cfg.DataDir, "volumes"), cfg.Peers, c.volumeLog(), c.dockerVolume)
 	if err := c.openCSI(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -168,11 +169,11 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if err := c.openHistory(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	c.volumes.allocDir = c.runner.AllocDir
-	c.volumes.inUse = c.runner.WrittenVolumes
-	c.volumes.changed = c.LookAgain
-	c.volumeData = &backupnode.Manager{Pools: c.pool, Store: c.volumes.store, NamedPath: c.dockerVolume,
-		InUse: c.runner.WrittenVolumes, Log: c.volumes.log}
+	c.volumes.AllocDir = c.runner.AllocDir
+	c.volumes.InUse = c.runner.WrittenVolumes
+	c.volumes.Changed = c.LookAgain
+	c.volumeData = &backupnode.Manager{Pools: c.pool, Store: c.volumes.Store(), NamedPath: c.dockerVolume,
+		InUse: c.runner.WrittenVolumes, Log: c.volumeLog()}
 	c.backups = c.volumeData.OpenBackups(backupnode.BackupConfig{Dir: filepath.Join(cfg.DataDir, "volumes", "backup"),
 		Mounts: os.Geteuid() == 0 && cfg.Simulated == nil, Server: cfg.Peers.To, Changed: c.LookAgain,
 		Pause: c.runner.PauseWriters})
@@ -196,7 +197,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		MovePorts: c.runner.MovePorts,
 	})
 	c.describeDisk(c.node)
-	c.volumes.generation = c.restoreGeneration
+	c.volumes.Generation = c.restoreGeneration
 	c.logForwarder = c.newLogForwarder()
 	c.registerGauges(cfg.Metrics)
 	return c, nil
@@ -230,7 +231,7 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.fingerprintLoop(ctx) })
 	g.Go(func() error { return c.copyLogs(ctx) })
 	g.Go(func() error { return c.reportConditions(ctx) })
-	g.Go(func() error { return c.volumes.run(ctx) })
+	g.Go(func() error { return c.volumes.Run(ctx) })
 	g.Go(func() error { return c.maintainTrash(ctx) })
 	g.Go(func() error { return c.pool.Run(ctx) })
 	g.Go(func() error { return c.volumeData.Run(ctx) })

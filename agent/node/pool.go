@@ -2,18 +2,14 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/peers"
-	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
 	"github.com/drover-io/drover/volumes/pool/poolnode"
 )
@@ -25,12 +21,12 @@ func (c Config) poolConfig() pool.Config {
 
 func (c *Client) openPool(ctx context.Context) (err error) {
 	cfg := c.cfg.poolConfig()
-	cfg.Trash = new(c.volumes.trash.bins())
+	cfg.Trash = new(c.volumes.Bins())
 	c.pool, err = poolnode.Open(ctx, poolnode.Config{
 		Deleted: c.deletedVolumes,
 		Pool:    cfg, UsesFile: filepath.Join(c.cfg.DataDir, "client", "pool-mounts.json"),
 		NodeID: c.cfg.NodeID, Peers: c.peers, Logger: c.log,
-		Session: c.poolSession, CopyDir: c.volumes.copyForConversion, Changed: c.LookAgain,
+		Session: c.poolSession, CopyDir: c.volumes.CopyForConversion, Changed: c.LookAgain,
 		Restart: func(use runtime.VolumeUse, reason string) { c.runner.RestartForVolume(use, reason) },
 		InUse:   func(use runtime.VolumeUse) bool { return c.runner.UsesVolume(use) },
 		Rate:    func() int64 { return int64(c.agent.Config().Client.StoragePool.ReplicationRate) << 20 },
@@ -53,20 +49,6 @@ func (c *Client) poolSession() (poolnode.Session, bool) {
 // SendPoolDelta writes the blocks of a pool volume that a replica lacks.
 func (c *Client) SendPoolDelta(ctx context.Context, id string, req *api.PoolDeltaRequest, w io.Writer) error {
 	return c.pool.SendDelta(ctx, id, req, w)
-}
-
-// copyForConversion copies the directory of a volume that is becoming a pool volume, once nothing writes to it.
-func (v *volumeManager) copyForConversion(ctx context.Context, key, dir, to string) error {
-	for slices.Contains(v.inUse(), key) {
-		if err := pause.For(ctx, volumeOpWait); err != nil {
-			return fmt.Errorf("wait for the volume's writer to stop: %w", err)
-		}
-	}
-	from := v.store.Path(key)
-	if filepath.Base(from) != dir {
-		return fmt.Errorf("the volume's directory %s is not on this node", dir)
-	}
-	return volumes.CopyVerified(ctx, from, to)
 }
 
 // poolTraces returns the mounts of the storage pool. A pool outside the data directory keeps its data.

@@ -20,8 +20,8 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Node = c.withRegion
 	cfg.Devices = c.devices
 	cfg.Probe = c.prober.probe
-	cfg.Volume = c.volumes.store.Path
-	cfg.UseVolume = c.volumes.useDir
+	cfg.Volume = c.volumes.Store().Path
+	cfg.UseVolume = c.volumes.UseDir
 	cfg.VolumeBackends = c.volumeBackends
 	cfg.Steps = c.steps
 	cfg.Plugins = c.csi
@@ -89,7 +89,7 @@ func (c *Client) localFiles() *runtime.LocalFiles {
 
 // steps returns the setup steps that an allocation needs in addition to its directories.
 func (c *Client) steps(in runtime.StepInput) []runtime.Step {
-	steps := append(c.volumes.steps(in), c.catalogSteps(in.Alloc)...)
+	steps := append(c.volumes.StickyDiskSteps(in), c.catalogSteps(in.Alloc)...)
 	if c.pods != nil {
 		steps = append(steps, c.pods.StaticPortSteps(in, c.cfg.Name)...)
 		steps = append(steps, c.pods.Steps(in)...)

@@ -116,7 +116,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	t.log.Info("cluster leadership acquired", "cluster_id", s.store.Snapshot().ClusterID(), "index",
 		s.store.Snapshot().Index())
 
-	network := t.netController()
+	network, directories := t.netController(), t.directoryController()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.schedule(ctx) })
 	g.Go(func() error { return t.autoscale(ctx) })
@@ -127,9 +127,9 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return network.ManageRelays(ctx) })
 	g.Go(func() error { return t.batchReports(ctx) })
 	g.Go(func() error { return t.manageServers(ctx) })
-	g.Go(func() error { return t.manageVolumes(ctx) })
-	g.Go(func() error { return t.checkVolumeDirs(ctx) })
-	g.Go(func() error { return t.measureForConversions(ctx) })
+	g.Go(func() error { return directories.Run(ctx) })
+	g.Go(func() error { return directories.CheckDirectories(ctx) })
+	g.Go(func() error { return directories.MeasureForConversions(ctx) })
 	g.Go(func() error { return t.storePoolReports(ctx) })
 	g.Go(func() error { return t.restoreSnapshots(ctx) })
 	g.Go(func() error { return t.takeUpdateSnapshots(ctx) })

@@ -1,184 +1,215 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"sync"
+	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/condition"
+	"github.com/drover-io/drover/volumes/csi"
+	"github.com/drover-io/drover/volumes/csi/csileader"
+	"github.com/drover-io/drover/volumes/dirvolume"
+	"github.com/drover-io/drover/volumes/pool/poolleader"
+	"github.com/drover-io/drover/volumes/snapleader"
 )
 
-const (
-	// volumePollInterval is the delay between requests to a node that is working on a volume, and after a failed
-	// request.
-	volumePollInterval = time.Second
-	// volumeRequestTimeout limits one request to a node.
-	volumeRequestTimeout = 10 * time.Second
-	// maxCopyAttempts is how often an interrupted copy is started before it fails.
-	maxCopyAttempts = 5
-	// maxVolumeOps limits concurrent volume operations.
-	maxVolumeOps = 64
-)
+// poolIdleFactor is the minimum pause after a scan of the pool volumes or their reports, as a multiple of its duration.
+const poolIdleFactor = 10
 
-// volumeController makes nodes perform the pending operations in the volume rows. It keeps only retry counts in memory,
-// so a new leader continues from the rows.
-type volumeController struct {
-	*term
-	mu       sync.Mutex
-	failures map[string]int // interrupted copies by directory
-}
-
-// countFailure increments and returns the number of interrupted copies into dir.
-func (c *volumeController) countFailure(dir string) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failures[dir]++
-	return c.failures[dir]
-}
-
-// manageVolumes runs the volume controller until ctx is canceled.
-func (t *term) manageVolumes(ctx context.Context) error {
-	c := &volumeController{term: t, failures: map[string]int{}}
-	for {
-		changed := t.s.store.Watch(state.KeyVolumes(), state.KeyNodes())
-		busy, err := c.round(ctx)
-		if err == nil && busy {
-			err = pause.For(ctx, volumePollInterval)
-		} else if err == nil {
-			select {
-			case <-ctx.Done():
-				err = ctx.Err()
-			case <-changed.C():
-			}
+// SyncPool records what a node has of its pool volumes, and returns its assignments once they have changed.
+func (s *Server) SyncPool(ctx context.Context, req *api.PoolSyncRequest) (*api.PoolSyncResponse, error) {
+	t, err := s.leaderTerm()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkCluster(req.ClusterID, "node "+req.NodeID); err != nil {
+		return nil, err
+	}
+	snap := s.store.Snapshot()
+	// A second machine with the node's ID must neither speak for its data nor get orders about it.
+	if n := snap.Node(req.NodeID); n == nil || n.Removed() || n.Boot != req.Boot {
+		return nil, api.NewError(api.CodeConflict, "register the node first", "node %.100s is not registered",
+			req.NodeID)
+	}
+	t.pools.Record(snap, req, snap.Date(t.clock.Now()))
+	timer := time.NewTimer(min(req.Wait, api.MaxPoolWait))
+	defer timer.Stop()
+	for expired := false; ; {
+		changed := s.store.Watch(state.KeyVolumes(), state.KeyNodes())
+		ceilingsChanged := t.pools.CeilingsChanged()
+		resp := t.pools.Response(s.store.Snapshot(), req.NodeID)
+		if expired || resp.Digest != req.Digest {
+			changed.Stop()
+			resp.Date = s.store.Snapshot().Date(t.clock.Now())
+			return resp, nil
+		}
+		select {
+		case <-changed.C():
+		case <-ceilingsChanged:
+		case <-timer.C:
+			expired = true
+		case <-t.done:
+			err = api.ErrNotLeader
+		case <-ctx.Done():
+			err = ctx.Err()
 		}
 		changed.Stop()
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
 }
 
-// round sends one request for each pending operation. busy is true if another round is needed.
-func (c *volumeController) round(ctx context.Context) (busy bool, err error) {
-	snap := c.s.store.Snapshot()
-	var g errgroup.Group
-	g.SetLimit(maxVolumeOps)
-	for v := range snap.Volumes() {
-		busy = busy || v.Copy != nil && snap.MayHaveMoved(v.Key()) // no watch fires when that ends
-		for _, op := range pendingVolumeOps(snap, v) {
-			busy = true
-			g.Go(func() error { return c.run(ctx, op) })
+// storePoolReports commits the reports about pool volumes that matter, until ctx is canceled.
+func (t *term) storePoolReports(ctx context.Context) error {
+	for {
+		changed := t.s.store.Watch(state.KeyVolumes()) // a move can make an earlier report matter
+		start := time.Now()
+		cmds := t.pools.Pending(t.s.store.Snapshot(), t.clock.Now(), false)
+		took := time.Since(start)
+		_, err := t.commitAll(ctx, cmds)
+		if err == nil {
+			select {
+			case <-ctx.Done():
+			case <-changed.C():
+			case <-t.pools.Changed():
+			}
+			err = cmp.Or(ctx.Err(), pause.For(ctx, poolIdleFactor*took))
 		}
-	}
-	return busy, g.Wait()
-}
-
-// volumeOp is a request to a node, or a result that is known without one.
-type volumeOp struct {
-	addr   string
-	nodeID string // set for a removal
-	order  api.VolumeOrder
-	result *state.TendVolume
-	// retried is set for a creation whose failure is already stored. It continues because allocations wait for it.
-	retried bool
-}
-
-// pendingVolumeOps returns the pending operations of a volume. Operations on an offline node wait for it, except that a
-// copy fails and leaves the volume where it is.
-func pendingVolumeOps(snap *state.Snapshot, v *state.Volume) (out []volumeOp) {
-	if c := v.Copy; c != nil {
-		op := volumeOp{order: api.VolumeOrder{Name: v.Key(), Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
-		op.order.Undelete = c.Undelete
-		op.retried = v.NodeID == "" && v.Problem != "" && len(snap.VolumeUsers(v)) > 0
-		to, from := snap.Node(c.NodeID), snap.Node(v.NodeID)
-		if from != nil {
-			op.order.FromAddr = from.PeerAddr
-			op.order.FromDir = v.Dir
-		}
-		switch {
-		case to != nil && to.Status == state.NodeStatusReady:
-			op.addr = to.PeerAddr
-			out = append(out, op)
-		case snap.MayHaveMoved(v.Key()): // a failure would delete the copy, which may be the only one by now
-		case to == nil || v.NodeID != "" && to.Status == state.NodeStatusDown:
-			op.result = &state.TendVolume{Problem: "the destination node is down"}
-			out = append(out, op)
-		}
-	}
-	for _, old := range v.Old {
-		op := volumeOp{order: api.VolumeOrder{Name: v.Key(), Dir: old.Dir, Remove: true, Named: old.Named()}}
-		op.nodeID, op.order.Keep = old.NodeID, snap.DeletedVolume(v, old.NodeID, old.Dir)
-		switch n := snap.Node(old.NodeID); {
-		case n == nil:
-			op.result = &state.TendVolume{Gone: true}
-		case n.Status != state.NodeStatusReady:
-			continue
-		default:
-			op.addr = n.PeerAddr
-		}
-		out = append(out, op)
-	}
-	return out
-}
-
-// run performs an operation and commits any progress.
-func (c *volumeController) run(ctx context.Context, op volumeOp) error {
-	update := op.result
-	if update == nil {
-		reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
-		defer cancel()
-		work, err := c.s.peers.To(op.addr).TendVolume(reqCtx, &op.order)
-		condition.ObserveVolume(ctx, op.order.Name, "reach its node", err)
+		changed.Stop()
 		if err != nil {
-			c.log.Debug("volume request failed", "volume", op.order.Name, "node", op.addr, "error", err)
-			return ctx.Err()
-		}
-		if op.order.Remove && (work.Done || work.Problem != "") {
-			condition.ObserveVolume(ctx, op.order.Name, "remove its data", condition.Failure(work.Problem))
-		}
-		if work.Kept != nil { // a user may undo the deletion before the node's next report
-			c.pools.NoteDeleted(op.nodeID, *work.Kept, c.s.store.Snapshot().Date(c.clock.Now()))
-		}
-		if update = c.statusUpdate(&op.order, work); update == nil {
-			return nil
+			return fmt.Errorf("store reports about pool volumes: %w", err)
 		}
 	}
-	if update.Problem != "" && op.retried {
-		return nil
-	}
+}
 
-	update.Term, update.Time = c.number, c.clock.Now()
-	update.Name, update.Dir = op.order.Name, op.order.Dir
-	if _, _, err := c.s.commit(ctx, *update); err != nil {
-		return fmt.Errorf("store the status of volume %s: %w", update.Name, err)
+// takeUpdateSnapshots takes the snapshots that deployments wait for, until ctx is canceled.
+func (t *term) takeUpdateSnapshots(ctx context.Context) error {
+	return snapleader.RunUpdates(ctx, snapleader.UpdateConfig{
+		Store: t.s.store, Term: t.number, Now: t.clock.Now, Log: t.log,
+		Send: func(ctx context.Context, n *state.Node, req *api.VolumeDataRequest) (*api.VolumeSnapshots, error) {
+			return t.s.peers.To(n.PeerAddr).NodeVolumeSnapshots(ctx, req)
+		},
+		Commit: t.commit,
+	})
+}
+
+// restoreSnapshots carries out the restores of snapshots, until ctx is canceled.
+func (t *term) restoreSnapshots(ctx context.Context) error {
+	c := snapleader.Restorer{
+		Store: t.s.store, Term: t.number, Now: t.clock.Now, Node: t.s.peers.To,
+		Commit: t.commit,
+	}
+	return c.Run(ctx)
+}
+
+// tendPoolVolumes decides about replicas, moves and failovers. It reads every job, so it pauses between scans that find
+// nothing to do, unless a node has changed: the moves of a drain must start before the jobs are reconciled.
+func (sc *scheduler) tendPoolVolumes(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	if now < sc.nextPoolScan && snap.NodesIndex() == sc.poolScanNodes {
+		return nil, sc.nextPoolScan
+	}
+	if cmds = sc.pools.Pending(snap, now, true); len(cmds) > 0 {
+		return cmds, now
+	}
+	start := time.Now()
+	if cmds, wake = sched.Volumes(snap, now); len(cmds) == 0 {
+		sc.nextPoolScan, sc.poolScanNodes = now+int64(poolIdleFactor*time.Since(start)), snap.NodesIndex()
+	}
+	return cmds, wake
+}
+
+// recordPoolChange logs and counts a committed decision about pool volumes.
+func (t *term) recordPoolChange(cmd state.ChangePoolVolumes, r state.ChangePoolVolumesResult) {
+	if r.Rejected != "" {
+		t.log.Debug("a change of volumes was rejected", "operation", cmd.Op, "reason", r.Rejected)
+		return
+	}
+	for _, ref := range cmd.Volumes {
+		t.s.counters.poolChanges.WithLabelValues(cmd.Op).Inc()
+		t.log.Info("changed a pool volume", "volume", ref.Key, "operation", cmd.Op, "node", cmd.NodeID,
+			"reason", cmd.Reason)
+	}
+}
+
+// liveVolume returns a volume with the reports that only the leader's memory has.
+func (s *Server) liveVolume(v *state.Volume) *state.Volume {
+	if t := s.term.Load(); t != nil {
+		return t.pools.Live(v)
+	}
+	return v
+}
+
+// orphans returns the images that belong to no volume. Only the leader knows them.
+func (s *Server) orphans(snap *state.Snapshot) []api.OrphanedImage {
+	if t := s.term.Load(); t != nil {
+		return t.pools.Orphans(snap)
 	}
 	return nil
 }
 
-// statusUpdate converts a node's response into a command, or returns nil if there is nothing to record.
-func (c *volumeController) statusUpdate(order *api.VolumeOrder, work *api.VolumeWork) *state.TendVolume {
-	switch {
-	case order.Remove && work.Done:
-		return &state.TendVolume{Gone: true}
-	case order.Remove:
-		if work.Problem != "" {
-			c.log.Warn("cannot remove a volume's data", "volume", order.Name, "dir", order.Dir, "error", work.Problem)
+// deletedVolumes returns what nodes have kept of deleted volumes. Only the leader knows that.
+func (s *Server) deletedVolumes(snap *state.Snapshot) []api.DeletedCopy {
+	if t := s.term.Load(); t != nil {
+		return t.pools.Deleted(snap)
+	}
+	return nil
+}
+
+// orphanWarning returns warnings if nodes have images of visible namespaces that belong to no volume.
+func (s *Server) orphanWarning(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
+	var names []string
+	var orphans []api.OrphanedImage
+	for _, o := range s.orphans(snap) {
+		if visible == nil || visible(o.Namespace) {
+			names = append(names, fmt.Sprintf("%.128q on node %s", o.Name, o.NodeName))
+			orphans = append(orphans, o)
 		}
-		return nil
-	case work.Done:
-		return &state.TendVolume{Path: work.Path, Capacity: work.Capacity}
-	case work.Problem != "" && work.Again && c.countFailure(order.Dir) < maxCopyAttempts:
-		return nil
-	case work.Problem != "":
-		return &state.TendVolume{Problem: work.Problem}
-	case work.Total == 0:
+	}
+	if len(names) == 0 {
 		return nil
 	}
-	return &state.TendVolume{Copied: work.Copied, Total: work.Total}
+
+	const maxNames = 10
+	hidden := poolleader.HiddenImages(snap, orphans)
+	return append(hidden[:min(len(hidden), maxNames)], state.Problem{
+		Kind: state.ProblemVolume, Subject: state.Subject{Type: "cluster", Name: "Storage"},
+		What: "storage pools contain images that belong to no volume",
+		Why: "Their volumes were deleted with --force, are newer than a restored backup, or are from another " +
+			"cluster. They are never deleted automatically, and `drover volume adopt` gets their data back. " +
+			"They include " + strings.Join(names[:min(len(names), maxNames)], ", ") + ".",
+		Suggestions: []state.Suggested{{Text: "List the images", Command: "drover volume orphans"}},
+	})
 }
+
+// directoryController returns the controller of directory volumes.
+func (t *term) directoryController() *dirvolume.Controller {
+	return &dirvolume.Controller{
+		Store: t.s.store, Term: t.number, Now: t.clock.Now, Commit: t.commit, Node: t.s.peers.To,
+		NoteDeleted: t.pools.NoteDeleted, Log: t.log,
+	}
+}
+
+// manageCSIVolumes creates, attaches, detaches and deletes CSI volumes until ctx is canceled.
+func (t *term) manageCSIVolumes(ctx context.Context) error {
+	return csileader.Run(ctx, csileader.Config{
+		Store: t.s.store, Term: t.number, Now: t.clock.Now, Dial: t.s.dialController, Open: trust.Open,
+		Log:    t.log.Named("csi"),
+		Commit: t.commit,
+	})
+}
+
+// dialController returns a client whose calls reach a plugin task through the agent of its node.
+func (s *Server) dialController(task *state.CSIPluginTask) csi.Controller {
+	return csi.Controller{Transport: s.peers.To(task.HostAddr).CSITransport(task.AllocID, task.ID)}
+}
+
+// CSISnapshots returns the client for the snapshot calls of CSI plugins.
+func (s *Server) CSISnapshots() apiserver.CSISnapshots { return csileader.Dialer(s.dialController) }

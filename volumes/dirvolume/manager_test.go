@@ -1,4 +1,4 @@
-package node
+package dirvolume
 
 import (
 	"io"
@@ -11,24 +11,24 @@ import (
 )
 
 func TestRepeatedMoveNeedsNoSource(t *testing.T) {
-	v := &volumeManager{store: volumes.Open(t.TempDir())}
-	want, err := v.store.Make("db", "moved", "", volumes.Owner{})
+	m := &Manager{store: volumes.Open(t.TempDir())}
+	want, err := m.store.Make("db", "moved", "", volumes.Owner{})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	op := &volumeOp{order: api.VolumeOrder{Name: "db", Dir: "moved", FromDir: "deleted"}}
-	if got, err := v.copy(t.Context(), op); got != want || err != nil {
+	op := &operation{order: api.VolumeOrder{Name: "db", Dir: "moved", FromDir: "deleted"}}
+	if got, err := m.copy(t.Context(), op); got != want || err != nil {
 		t.Errorf("got %q and error %v, want %q", got, err, want)
 	}
 }
 
 func TestSentDirectoryWaitsForTheLeaderAfterARestore(t *testing.T) {
 	generation := uint64(0)
-	v := openVolumes(t.TempDir(), nil, hclog.NewNullLogger(), func(string) string { return "" })
-	v.inUse = func() []string { return nil }
-	v.generation = func() uint64 { return generation }
-	if _, err := v.store.Make("shop/db", "dir", "", volumes.Owner{}); err != nil {
+	m := Open(t.TempDir(), nil, hclog.NewNullLogger(), func(string) string { return "" })
+	m.InUse = func() []string { return nil }
+	m.Generation = func() uint64 { return generation }
+	if _, err := m.store.Make("shop/db", "dir", "", volumes.Owner{}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -42,7 +42,7 @@ func TestSentDirectoryWaitsForTheLeaderAfterARestore(t *testing.T) {
 		{name: "restored", restored: true, sent: true, refused: true},
 		{name: "restored and confirmed", restored: true, confirms: true},
 	} {
-		if err := v.SendVolume(t.Context(), "dir", io.Discard); err != nil {
+		if err := m.SendVolume(t.Context(), "dir", io.Discard); err != nil {
 			t.Fatal(err)
 		}
 		if c.restored {
@@ -53,15 +53,15 @@ func TestSentDirectoryWaitsForTheLeaderAfterARestore(t *testing.T) {
 		if c.confirms {
 			order.Confirm = generation
 		}
-		if got, err := v.check(order); err != nil || got.Sent != c.sent {
+		if got, err := m.check(order); err != nil || got.Sent != c.sent {
 			t.Errorf("%s: got %+v and error %v", c.name, got, err)
 		}
-		if err := v.useDir("shop/db"); (err != nil) != c.refused {
+		if err := m.UseDir("shop/db"); (err != nil) != c.refused {
 			t.Errorf("%s: starting a task: got error %v", c.name, err)
 		}
 	}
 
-	if all, err := v.check(&api.VolumeOrder{Check: true}); err != nil || all.PathOf("shop/db") == "" {
+	if all, err := m.check(&api.VolumeOrder{Check: true}); err != nil || all.PathOf("shop/db") == "" {
 		t.Errorf("the listing is %+v; error %v", all, err)
 	}
 }

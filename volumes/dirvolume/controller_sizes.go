@@ -1,4 +1,4 @@
-package server
+package dirvolume
 
 import (
 	"context"
@@ -27,15 +27,15 @@ const (
 	sizeToleranceMB = 64
 )
 
-// measureForConversions has nodes measure the directories whose conversions wait for that, until ctx is canceled.
-func (t *term) measureForConversions(ctx context.Context) error {
+// MeasureForConversions has nodes measure the directories whose conversions wait for that, until ctx is canceled.
+func (c *Controller) MeasureForConversions(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		started := map[string]uint64{} // the ModifyIndex of each volume when its last measurement started
 		for ctx.Err() == nil {
-			changed := t.s.store.Watch(state.KeyVolumes())
+			changed := c.Store.Watch(state.KeyVolumes())
 			var poll <-chan time.Time
-			if t.startMeasurements(ctx, g, started) {
+			if c.startMeasurements(ctx, g, started) {
 				poll = time.After(conversionPollInterval) // the allocations and the nodes change too often to watch
 			}
 
@@ -52,8 +52,8 @@ func (t *term) measureForConversions(ctx context.Context) error {
 }
 
 // startMeasurements starts the measurements that are due, and reports whether others wait for allocations to stop.
-func (t *term) startMeasurements(ctx context.Context, g *errgroup.Group, started map[string]uint64) (waits bool) {
-	snap := t.s.store.Snapshot()
+func (c *Controller) startMeasurements(ctx context.Context, g *errgroup.Group, started map[string]uint64) (waits bool) {
+	snap := c.Store.Snapshot()
 	for key, index := range started {
 		if v := snap.Volume(key); v == nil || v.ModifyIndex != index {
 			delete(started, key)
@@ -61,39 +61,40 @@ func (t *term) startMeasurements(ctx context.Context, g *errgroup.Group, started
 	}
 
 	for v := range snap.Volumes() {
-		c, n := v.Conversion, snap.Node(v.NodeID)
+		conv, n := v.Conversion, snap.Node(v.NodeID)
 		switch {
-		case c == nil || c.Measured || c.Phase == state.ConversionCopying || n == nil || started[v.Key()] != 0:
-		case c.Phase == state.ConversionStopping && len(snap.VolumeUsers(v)) > 0:
+		case conv == nil || conv.Measured || conv.Phase == state.ConversionCopying:
+		case n == nil || started[v.Key()] != 0:
+		case conv.Phase == state.ConversionStopping && len(snap.VolumeUsers(v)) > 0:
 			waits = true
 		default:
 			started[v.Key()] = v.ModifyIndex
-			g.Go(func() error { return t.measureForConversion(ctx, v, n) })
+			g.Go(func() error { return c.measureForConversion(ctx, v, n) })
 		}
 	}
 	return waits
 }
 
 // measureForConversion stores the size of a directory, or why there is none, unless the volume changes first.
-func (t *term) measureForConversion(ctx context.Context, v *state.Volume, n *state.Node) error {
+func (c *Controller) measureForConversion(ctx context.Context, v *state.Volume, n *state.Node) error {
 	note := state.NoteDirectorySize{Volume: state.VolumeRef{Key: v.Key(), ModifyIndex: v.ModifyIndex}}
 	for answered := time.Now(); ; {
-		if now := t.s.store.Snapshot().Volume(v.Key()); now == nil || now.ModifyIndex != v.ModifyIndex {
+		if now := c.Store.Snapshot().Volume(v.Key()); now == nil || now.ModifyIndex != v.ModifyIndex {
 			return nil
 		}
 
-		size, err := t.askForSize(ctx, v, n, v.Conversion.Automatic())
+		size, err := c.askForSize(ctx, v, n, v.Conversion.Automatic())
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case size != nil:
 			note.Size = *size
-			return t.noteSize(ctx, note)
+			return c.noteSize(ctx, note)
 		case err == nil:
 			answered = time.Now()
 		case time.Since(answered) > measurePatience || errors.Is(err, errUnmeasurable):
 			note.Problem = fmt.Sprintf("node %s: %s", n.Name, err)
-			return t.noteSize(ctx, note)
+			return c.noteSize(ctx, note)
 		default:
 			_ = pause.For(ctx, volumePollInterval) // the next request fails if ctx is canceled
 		}
@@ -104,13 +105,13 @@ func (t *term) measureForConversion(ctx context.Context, v *state.Volume, n *sta
 var errUnmeasurable = errors.New("cannot measure the directory")
 
 // askForSize returns the size of a directory, or nil while its node is still measuring it.
-func (t *term) askForSize(ctx context.Context, v *state.Volume, n *state.Node,
+func (c *Controller) askForSize(ctx context.Context, v *state.Volume, n *state.Node,
 	bounded bool) (*state.DirectorySize, error) {
 	ctx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 	defer cancel()
 
 	order := &api.VolumeOrder{Name: v.Key(), Dir: v.Dir, Measure: v.ModifyIndex, Bounded: bounded}
-	work, err := t.s.peers.To(n.PeerAddr).TendVolume(ctx, order)
+	work, err := c.Node(n.PeerAddr).TendVolume(ctx, order)
 	switch {
 	case err != nil:
 		return nil, err
@@ -120,9 +121,9 @@ func (t *term) askForSize(ctx context.Context, v *state.Volume, n *state.Node,
 	return work.Size, nil
 }
 
-func (t *term) noteSize(ctx context.Context, note state.NoteDirectorySize) error {
-	note.Term, note.Time = t.number, t.clock.Now()
-	if _, _, err := t.s.commit(ctx, note); err != nil {
+func (c *Controller) noteSize(ctx context.Context, note state.NoteDirectorySize) error {
+	note.Term, note.Time = c.Term, c.Now()
+	if err := c.Commit(ctx, note); err != nil {
 		return fmt.Errorf("store the size of volume %s: %w", note.Volume.Key, err)
 	}
 	return nil
@@ -130,8 +131,8 @@ func (t *term) noteSize(ctx context.Context, note state.NoteDirectorySize) error
 
 // updateDirectorySizes keeps Volume.Size close enough to predict which directories would be converted. Unless all is
 // set, it measures only those without a size. A measurement that takes long is collected by a later call.
-func (t *term) updateDirectorySizes(ctx context.Context, all bool) error {
-	snap := t.s.store.Snapshot()
+func (c *Controller) updateDirectorySizes(ctx context.Context, all bool) error {
+	snap := c.Store.Snapshot()
 	if snap.Level() < feature.VolumeConversion {
 		return nil
 	}
@@ -148,12 +149,12 @@ func (t *term) updateDirectorySizes(ctx context.Context, all bool) error {
 		}
 
 		g.Go(func() error {
-			size, _ := t.askForSize(ctx, v, snap.Node(v.NodeID), true) // a conversion reports the error
+			size, _ := c.askForSize(ctx, v, snap.Node(v.NodeID), true) // a conversion reports the error
 			if size == nil || (v.Size != nil && !differsInEffect(*v.Size, *size)) {
 				return ctx.Err()
 			}
 			ref := state.VolumeRef{Key: v.Key(), ModifyIndex: v.ModifyIndex}
-			return t.noteSize(ctx, state.NoteDirectorySize{Volume: ref, Size: *size})
+			return c.noteSize(ctx, state.NoteDirectorySize{Volume: ref, Size: *size})
 		})
 	}
 	return g.Wait()

@@ -1,4 +1,4 @@
-package node
+package dirvolume
 
 import (
 	"context"
@@ -24,8 +24,8 @@ const (
 	copyDir         = ".copy" // staging directory for data copied from another node
 )
 
-// steps returns the setup step that gives an allocation with a sticky disk the data of its predecessor.
-func (v *volumeManager) steps(in runtime.StepInput) []runtime.Step {
+// StickyDiskSteps returns the setup step that gives an allocation with a sticky disk the data of its predecessor.
+func (m *Manager) StickyDiskSteps(in runtime.StepInput) []runtime.Step {
 	if !in.Group.EphemeralDisk.Sticky {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (v *volumeManager) steps(in runtime.StepInput) []runtime.Step {
 		if _, err := os.Lstat(marker); err == nil {
 			return nil
 		}
-		message, err := v.inherit(ctx, in)
+		message, err := m.inherit(ctx, in)
 		if err != nil {
 			return err
 		}
@@ -47,11 +47,11 @@ func (v *volumeManager) steps(in runtime.StepInput) []runtime.Step {
 
 // inherit moves or copies the previous allocation's data. It returns a task event message that describes the outcome,
 // or "" if there is no previous allocation.
-func (v *volumeManager) inherit(ctx context.Context, in runtime.StepInput) (string, error) {
+func (m *Manager) inherit(ctx context.Context, in runtime.StepInput) (string, error) {
 	if in.Alloc.Canary {
 		return "starting with an empty disk: a canary runs alongside the allocation that has the data", nil
 	}
-	prev, from, err := v.previousAlloc(ctx, in)
+	prev, from, err := m.previousAlloc(ctx, in)
 	if err != nil {
 		return "", fmt.Errorf("find the previous allocation: %w: %w", runtime.ErrUnavailable, err)
 	}
@@ -62,7 +62,7 @@ func (v *volumeManager) inherit(ctx context.Context, in runtime.StepInput) (stri
 	const empty = "starting with an empty disk: "
 	switch {
 	case prev.NodeID == in.Alloc.NodeID:
-		dir, err := v.claimData(prev.ID, in.Alloc.ID)
+		dir, err := m.claimData(prev.ID, in.Alloc.ID)
 		if errors.Is(err, runtime.ErrNotFound) {
 			return empty + data + " is no longer on this node", nil
 		}
@@ -76,7 +76,7 @@ func (v *volumeManager) inherit(ctx context.Context, in runtime.StepInput) (stri
 	case from == nil || from.Status == state.NodeStatusDown:
 		return fmt.Sprintf("%snode %s, which has %s, is down", empty, prev.NodeName, data), nil
 	}
-	err = v.fetch(ctx, from.PeerAddr, prev.ID, in)
+	err = m.fetch(ctx, from.PeerAddr, prev.ID, in)
 	if errors.Is(err, api.ErrNotFound) {
 		return fmt.Sprintf("%s%s is no longer on node %s", empty, data, prev.NodeName), nil
 	}
@@ -88,11 +88,11 @@ func (v *volumeManager) inherit(ctx context.Context, in runtime.StepInput) (stri
 
 // previousAlloc queries the servers for the most recent earlier allocation with the same index that has run, except
 // for canaries that were not promoted. It also returns that allocation's node, if it is another node and still exists.
-func (v *volumeManager) previousAlloc(ctx context.Context,
+func (m *Manager) previousAlloc(ctx context.Context,
 	in runtime.StepInput) (last *api.AllocListItem, node *api.NodeView,
 	err error) {
 	q := api.QueryOptions{Namespace: in.Alloc.Namespace}
-	err = v.peers.Each(ctx, func(ctx context.Context, c *api.Client) error {
+	err = m.peers.Each(ctx, func(ctx context.Context, c *api.Client) error {
 		all, _, err := api.All(ctx, func(ctx context.Context, q api.QueryOptions) ([]api.AllocListItem, api.QueryMeta,
 			error) {
 			return c.JobAllocations(ctx, in.Alloc.JobID, q)
@@ -129,7 +129,7 @@ func hasRun(a *api.AllocListItem) bool {
 }
 
 // fetch copies the data from another node.
-func (v *volumeManager) fetch(ctx context.Context, addr, prev string, in runtime.StepInput) error {
+func (m *Manager) fetch(ctx context.Context, addr, prev string, in runtime.StepInput) error {
 	staging := filepath.Join(in.Dir, copyDir)
 	if err := mountsafe.RemoveAll(staging); err != nil {
 		return err
@@ -137,7 +137,7 @@ func (v *volumeManager) fetch(ctx context.Context, addr, prev string, in runtime
 	if err := os.Mkdir(staging, 0o700); err != nil {
 		return err
 	}
-	from, err := v.peers.To(addr).ReadDisk(ctx, prev)
+	from, err := m.peers.To(addr).ReadDisk(ctx, prev)
 	if err != nil {
 		return err
 	}
@@ -150,9 +150,9 @@ func (v *volumeManager) fetch(ctx context.Context, addr, prev string, in runtime
 
 // claimData returns the directory that holds the data of a stopped allocation. That is the allocation's own directory,
 // or that of a successor that took the data but never ran. If heir is not empty, it is recorded as the new owner.
-func (v *volumeManager) claimData(id, heir string) (string, error) {
+func (m *Manager) claimData(id, heir string) (string, error) {
 	for {
-		dir, err := v.allocDir(id)
+		dir, err := m.AllocDir(id)
 		if err != nil {
 			return "", err
 		}
@@ -161,13 +161,13 @@ func (v *volumeManager) claimData(id, heir string) (string, error) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && heir != "":
 			return dir, os.WriteFile(marker, []byte(heir), 0o600)
-		case errors.Is(err, fs.ErrNotExist) || err == nil && string(next) == heir:
+		case errors.Is(err, fs.ErrNotExist) || (err == nil && string(next) == heir):
 			return dir, nil
 		case err != nil:
 			return "", err
 		}
 		id = string(next)
-		to, err := v.allocDir(id)
+		to, err := m.AllocDir(id)
 		if err != nil {
 			return "", err
 		}
@@ -181,7 +181,7 @@ func (v *volumeManager) claimData(id, heir string) (string, error) {
 // the parent of such a path. The sticky paths are alloc/data and each task's local directory.
 func isStickyPath(rel string, d fs.DirEntry) bool {
 	parts := strings.SplitN(rel, "/", 3)
-	if len(parts) < 3 && !d.IsDir() || strings.HasPrefix(parts[0], ".") {
+	if (len(parts) < 3 && !d.IsDir()) || strings.HasPrefix(parts[0], ".") {
 		return false
 	}
 	switch {
@@ -226,8 +226,8 @@ func moveStickyData(from, to string) error {
 }
 
 // SendDisk writes the sticky data of a stopped allocation to w as an archive.
-func (v *volumeManager) SendDisk(ctx context.Context, alloc string, w io.Writer) error {
-	dir, err := v.claimData(alloc, "")
+func (m *Manager) SendDisk(ctx context.Context, alloc string, w io.Writer) error {
+	dir, err := m.claimData(alloc, "")
 	if err != nil {
 		return api.NewError(api.CodeNotFound, "", "the allocation's data is not on this node: %s", err)
 	}

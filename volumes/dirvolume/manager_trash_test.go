@@ -1,4 +1,4 @@
-package node
+package dirvolume
 
 import (
 	"os"
@@ -19,8 +19,8 @@ func TestCheckBringsBackDeletedDirectory(t *testing.T) {
 		"name is taken":    {undelete: true, recreated: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := openVolumes(t.TempDir(), nil, hclog.NewNullLogger(), func(string) string { return "" })
-			path, err := v.store.Make("db", "first", "", volumes.Owner{})
+			m := Open(t.TempDir(), nil, hclog.NewNullLogger(), func(string) string { return "" })
+			path, err := m.store.Make("db", "first", "", volumes.Owner{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -31,23 +31,23 @@ func TestCheckBringsBackDeletedDirectory(t *testing.T) {
 
 			keep := &state.DeletedVolume{KeptData: state.KeptData{ID: "first"}}
 			removal := &api.VolumeOrder{Name: "db", Dir: "first", Remove: true, Keep: keep}
-			if _, err := v.discard(t.Context(), removal); err != nil {
+			if _, err := m.discard(t.Context(), removal); err != nil {
 				t.Fatal(err)
 			}
 			if tc.recreated {
-				if _, err := v.store.Make("db", "second", "", volumes.Owner{}); err != nil {
+				if _, err := m.store.Make("db", "second", "", volumes.Owner{}); err != nil {
 					t.Fatal(err)
 				}
 			}
 
-			found, err := v.check(&api.VolumeOrder{Name: "db", Dir: "first", Check: true, Undelete: tc.undelete})
+			found, err := m.check(&api.VolumeOrder{Name: "db", Dir: "first", Check: true, Undelete: tc.undelete})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if _, err := os.Stat(file); (found.Path == path) != tc.want || (err == nil) != tc.want {
 				t.Errorf("got path %q and %v for its file, want the directory back: %t", found.Path, err, tc.want)
 			}
-			if kept := v.trash.created.Has("first"); kept == tc.want {
+			if kept := m.trash.created.Has("first"); kept == tc.want {
 				t.Errorf("the trash has the directory: %t", kept)
 			}
 		})

@@ -1,4 +1,4 @@
-package server
+package dirvolume
 
 import (
 	"context"
@@ -17,32 +17,32 @@ import (
 // dirCheckInterval is the time between two checks of all directory volumes.
 const dirCheckInterval = 15 * time.Second
 
-// checkVolumeDirs records which directory volumes have disappeared from their nodes, which have other copies since a
+// CheckDirectories records which directory volumes have disappeared from their nodes, which have other copies since a
 // restore, and how large they are, until ctx is canceled.
-func (t *term) checkVolumeDirs(ctx context.Context) error {
+func (c *Controller) CheckDirectories(ctx context.Context) error {
 	for round := 0; ; round++ {
 		if err := pause.For(ctx, dirCheckInterval); err != nil {
 			return err
 		}
 
-		if err := t.findOtherCopies(ctx); err != nil {
+		if err := c.findOtherCopies(ctx); err != nil {
 			return err
 		}
 
-		snap := t.s.store.Snapshot()
+		snap := c.Store.Snapshot()
 		var g errgroup.Group
 		g.SetLimit(maxVolumeOps)
 		for v := range snap.Volumes() {
 			n := snap.Node(v.NodeID)
 			if checksDirs(n) && v.Pool == nil && v.Dir != "" {
-				g.Go(func() error { return t.checkVolumeDir(ctx, snap, v, n) })
+				g.Go(func() error { return c.checkVolumeDir(ctx, snap, v, n) })
 			}
 		}
 		if err := g.Wait(); err != nil {
 			return err
 		}
 
-		if err := t.updateDirectorySizes(ctx, round%checksPerMeasurement == 0); err != nil {
+		if err := c.updateDirectorySizes(ctx, round%checksPerMeasurement == 0); err != nil {
 			return err
 		}
 	}
@@ -53,14 +53,14 @@ func checksDirs(n *state.Node) bool {
 	return n != nil && n.Status == state.NodeStatusReady && n.Level >= feature.MinLevel
 }
 
-func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *state.Volume, n *state.Node) error {
+func (c *Controller) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *state.Volume, n *state.Node) error {
 	order := &api.VolumeOrder{Name: v.Key(), Dir: v.Dir, Check: true, Confirm: v.Chosen}
 	// A check can overlap with a deletion, so only a directory that is known to be missing leaves the trash.
 	order.Undelete = v.Missing && !v.Deleted && n.Level >= feature.UndoDelete
 
 	reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 	defer cancel()
-	found, err := t.s.peers.To(n.PeerAddr).TendVolume(reqCtx, order)
+	found, err := c.Node(n.PeerAddr).TendVolume(reqCtx, order)
 	if err != nil { // an unreachable node is a problem already
 		return ctx.Err()
 	}
@@ -70,9 +70,9 @@ func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *stat
 	if missing == v.Missing && sent == v.Sent {
 		return nil
 	}
-	note := state.NoteVolumeDir{Term: t.number, Key: v.Key(), Dir: v.Dir, Missing: missing, Sent: sent,
-		Time: t.clock.Now()}
-	if _, _, err := t.s.commit(ctx, note); err != nil {
+	note := state.NoteVolumeDir{Term: c.Term, Key: v.Key(), Dir: v.Dir, Missing: missing, Sent: sent,
+		Time: c.Now()}
+	if err := c.Commit(ctx, note); err != nil {
 		return fmt.Errorf("store the status of volume %s: %w", v.Key(), err)
 	}
 	return nil
@@ -80,8 +80,8 @@ func (t *term) checkVolumeDir(ctx context.Context, snap *state.Snapshot, v *stat
 
 // findOtherCopies updates Volume.OtherCopies and VolumeOwner.Unlisted in a cluster that has been restored. A node may
 // return at any time.
-func (t *term) findOtherCopies(ctx context.Context) error {
-	snap := t.s.store.Snapshot()
+func (c *Controller) findOtherCopies(ctx context.Context) error {
+	snap := c.Store.Snapshot()
 	directories := slices.DeleteFunc(slices.Collect(snap.Volumes()), func(v *state.Volume) bool {
 		return v.Deleted || v.Type() != state.VolumeTypeCreated
 	})
@@ -96,17 +96,17 @@ func (t *term) findOtherCopies(ctx context.Context) error {
 	g.SetLimit(maxVolumeOps)
 	for n := range snap.PresentNodes() {
 		if checksDirs(n) && !snap.AwaitsNode(n.ID) {
-			g.Go(func() error { return t.findOtherCopiesOn(ctx, n, directories, unlisted) })
+			g.Go(func() error { return c.findOtherCopiesOn(ctx, n, directories, unlisted) })
 		}
 	}
 	return g.Wait()
 }
 
-func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*state.Volume,
+func (c *Controller) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*state.Volume,
 	unlisted []*state.VolumeOwner) error {
 	reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 	defer cancel()
-	found, err := t.s.peers.To(n.PeerAddr).TendVolume(reqCtx, &api.VolumeOrder{Check: true})
+	found, err := c.Node(n.PeerAddr).TendVolume(reqCtx, &api.VolumeOrder{Check: true})
 	if err != nil { // an unreachable node is a problem already
 		return ctx.Err()
 	}
@@ -117,8 +117,8 @@ func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*
 			continue
 		}
 
-		note.Term, note.Time = t.number, t.clock.Now()
-		if _, _, err := t.s.commit(ctx, note); err != nil {
+		note.Term, note.Time = c.Term, c.Now()
+		if err := c.Commit(ctx, note); err != nil {
 			return fmt.Errorf("store a copy of volume %s: %w", v.Key(), err)
 		}
 	}
@@ -129,8 +129,8 @@ func (t *term) findOtherCopiesOn(ctx context.Context, n *state.Node, volumes []*
 			continue
 		}
 
-		note.Term, note.Time = t.number, t.clock.Now()
-		if _, _, err := t.s.commit(ctx, note); err != nil {
+		note.Term, note.Time = c.Term, c.Now()
+		if err := c.Commit(ctx, note); err != nil {
 			return fmt.Errorf("store a copy of volume %s: %w", o.Key, err)
 		}
 	}
