@@ -19,7 +19,7 @@ func (h *storyCluster) applyAsChild(address string, outcome gitapply.Outcome, wa
 	a := h.app(strings.NewReader(""), &out, &out)
 	a.Address = address
 
-	res := apply.ApplyFromGit(h.t.Context(), a, gitapply.Request{
+	res := apply.FromGit(h.t.Context(), a, gitapply.Request{
 		Stack: "shop", Namespace: api.DefaultNamespace, Args: []string{"-f", h.tmp},
 	})
 	if res.Outcome != outcome || !strings.Contains(res.Error, want) {

@@ -13,12 +13,16 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/cluster"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
+	"github.com/drover-io/drover/cmd/drover/internal/image"
+	"github.com/drover-io/drover/cmd/drover/internal/ingress"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/cmd/drover/internal/migrate"
+	"github.com/drover-io/drover/cmd/drover/internal/namespace"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
 	"github.com/drover-io/drover/cmd/drover/internal/operator"
-	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/cmd/drover/internal/service"
 	"github.com/drover-io/drover/cmd/drover/internal/upgrade"
+	"github.com/drover-io/drover/cmd/drover/internal/variable"
 	"github.com/drover-io/drover/cmd/drover/internal/volume"
 )
 
@@ -39,21 +43,21 @@ func commands(a *cli.App) []*cobra.Command {
 		daemon.NewServerCommand(a),
 		node.NewSiteCommand(a),
 		access.NewRegionCommand(a),
-		resource.NewServiceCommand(a),
-		resource.NewIngressCommand(a),
+		service.NewCommand(a),
+		ingress.NewCommand(a),
 		volume.NewCommand(a),
 		volume.NewPluginCommand(a),
 		backup.NewCommand(a),
-		resource.NewVarCommand(a),
-		resource.NewImageCommand(a),
-		resource.NewRegistryCommand(a),
-		resource.NewNamespaceCommand(a),
-		resource.NewQuotaCommand(a),
+		variable.NewCommand(a),
+		image.NewCommand(a),
+		image.NewRegistryCommand(a),
+		namespace.NewCommand(a),
+		namespace.NewQuotaCommand(a),
 		access.NewACLCommand(a),
 		access.NewSSOCommand(a),
 		upgrade.NewCommand(a),
 		operator.NewAlertCommand(a),
-		operator.NewOperatorCommand(a),
+		operator.NewCommand(a),
 		operator.NewSystemCommand(a),
 		cluster.NewEventsCommand(a),
 		access.NewAuditCommand(a),
@@ -79,7 +83,7 @@ func commands(a *cli.App) []*cobra.Command {
 		shortForm("alloc", alloc.NewPortForwardCommand(a)),
 		job.NewPsCommand(a),
 		cli.SuggestFor(cluster.NewStatusCommand(a), "get"),
-		apply.NewApplyCommand(a),
+		apply.NewCommand(a),
 	}
 	other := []*cobra.Command{
 		cluster.NewHealthCommand(a),

@@ -16,7 +16,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
@@ -206,7 +205,8 @@ func TestRotationKeepsContexts(t *testing.T) {
 		}
 		current := operator.must("operator ca cert")
 		idle.must("node status")
-		if certs, _ := clienttls.Parse([]byte(current)); len(certs) != 1 || current == r.admin.env["DROVER_CACERT"] ||
+		certs, _ := cli.ParseCertificates([]byte(current))
+		if len(certs) != 1 || current == r.admin.env["DROVER_CACERT"] ||
 			idle.context().Authority != current || operator.context().Authority != current {
 			t.Errorf("the CA is\n%s\nand an idle context has\n%s", current, idle.context().Authority)
 		}

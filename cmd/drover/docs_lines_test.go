@@ -14,7 +14,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/cmd/drover/internal/namespace"
 	"github.com/drover-io/drover/internal/testing/pages"
 	"github.com/drover-io/drover/internal/testing/story"
 	"github.com/drover-io/drover/internal/testing/tier"
@@ -164,11 +164,11 @@ func checkNamespaceOrQuota(block string) error {
 	var got, want any
 	var err error
 	if strings.Contains(block, "region_limit") {
-		want = resource.RestrictedQuota("shop")
-		got, err = resource.ParseQuota("quota", []byte(block))
+		want = namespace.RestrictedQuota("shop")
+		got, err = namespace.ParseQuota("quota", []byte(block))
 	} else {
 		want = &state.Namespace{Name: "shop", Quota: "shop", Capabilities: state.RestrictedCapabilities()}
-		got, _, err = resource.ParseNamespace("namespace", []byte(block))
+		got, _, err = namespace.Parse("namespace", []byte(block))
 	}
 	if diff := cmp.Diff(want, got); err == nil && diff != "" {
 		err = fmt.Errorf("(-want +got):\n%s", diff)

@@ -70,5 +70,5 @@ func applyFromGit(req gitapply.Request, out io.Writer) gitapply.Result {
 	a := cli.NewApp(strings.NewReader(""), out, out)
 	a.Address, a.Token = "unix://"+req.Socket, req.Token
 	defer a.EscapeOutput()()
-	return apply.ApplyFromGit(context.Background(), a, req)
+	return apply.FromGit(context.Background(), a, req)
 }

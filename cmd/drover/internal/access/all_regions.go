@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,7 +30,7 @@ func regionAccess(ctx context.Context, a *cli.App, withClusterCA bool) (cli.Regi
 	case info.CustomCertificate && a.Conn != nil: // verify it as this command does
 		access.ServerName = a.Conn.Verifier.ServerName
 		if !a.Conn.CA.System {
-			access.Authority = clienttls.Encode(a.Conn.CA.Certs)
+			access.Authority = cli.EncodeCertificates(a.Conn.CA.Certs)
 		}
 	}
 

@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 )
 
 // NewContextCommand returns the `context` command.
@@ -250,7 +249,7 @@ func applyContextFlags(a *cli.App, cmd *cobra.Command, c *cli.SavedContext) (cha
 			return false, err
 		}
 		changed = true
-		c.Authority = clienttls.Encode(ca.Certs)
+		c.Authority = cli.EncodeCertificates(ca.Certs)
 		c.ClusterCA = ""
 	}
 	if c.Address != address { // the new address may belong to another cluster

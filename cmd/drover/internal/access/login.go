@@ -18,7 +18,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/state"
 )
 
@@ -173,7 +172,7 @@ func saveLogin(a *cli.App, aclToken *api.ACLTokenView) error {
 // the new policies are limited to others.
 func keepSettings(a *cli.App, c *cli.SavedContext, policies []string) {
 	old, err := a.ReadContext(c.Name)
-	cas, _ := clienttls.Parse([]byte(c.Authority)) // empty if the system's CAs have verified the address
+	cas, _ := cli.ParseCertificates([]byte(c.Authority)) // empty if the system's CAs have verified the address
 	if err != nil || (old.Address != c.Address && !old.Trusts(cas)) {
 		return
 	}

@@ -23,7 +23,7 @@ func findShell(ctx context.Context, c *api.Client, req api.ExecRequest, hint str
 	for _, shell := range shells {
 		req.Command = []string{shell, "-c", "exit"}
 		code, err := c.Exec(ctx, req, api.ExecIO{Stdout: io.Discard, Stderr: io.Discard})
-		if err == nil || code != exitNotFound && code != exitNotExecutable {
+		if err == nil || (code != exitNotFound && code != exitNotExecutable) {
 			return []string{shell}, err
 		}
 	}

@@ -54,8 +54,8 @@ type applyOptions struct {
 // converts reports whether the input has manifests or a Compose project.
 func (o *applyOptions) converts() bool { return o.converted != nil || o.project != nil }
 
-// NewApplyCommand returns the `apply` command.
-func NewApplyCommand(a *cli.App) *cobra.Command { return newApplyCommand(a, nil) }
+// NewCommand returns the `apply` command.
+func NewCommand(a *cli.App) *cobra.Command { return newApplyCommand(a, nil) }
 
 func newApplyCommand(a *cli.App, git *GitRun) *cobra.Command {
 	o := applyOptions{git: git}

@@ -22,8 +22,8 @@ import (
 // conflictAttempts is how often a run from Git starts over after a concurrent change.
 const conflictAttempts = 3
 
-// ApplyFromGit applies the working directory for a stack that follows Git. It does not wait for the deployment.
-func ApplyFromGit(ctx context.Context, a *cli.App, req gitapply.Request) (res gitapply.Result) {
+// FromGit applies the working directory for a stack that follows Git. It does not wait for the deployment.
+func FromGit(ctx context.Context, a *cli.App, req gitapply.Request) (res gitapply.Result) {
 	a.Namespace, a.CheckJob = req.Namespace, jobcheck.Check
 
 	var err error

@@ -176,7 +176,8 @@ func printUnreverted(ctx context.Context, w io.Writer, c *api.Client, stack *api
 
 	for _, path := range cli.SortedKeys(paths) {
 		fmt.Fprintf(w, "Variable %s has changed since, and is not reverted. To restore it, see %s and %s.\n", path,
-			wording.InlineCommand("var history", stack.Namespace, path), wording.InlineCommand("var revert", stack.Namespace, path))
+			wording.InlineCommand("var history", stack.Namespace, path),
+			wording.InlineCommand("var revert", stack.Namespace, path))
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageimport"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/cmd/drover/internal/image"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
@@ -172,10 +172,10 @@ func (b *Build) upload(ctx context.Context, a *cli.App, c *api.Client, t tool) e
 }
 
 func (b *Build) importArchive(ctx context.Context, a *cli.App, c *api.Client, archive string) error {
-	img, err := resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
+	img, err := image.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
 	if errors.Is(err, api.ErrForbidden) && b.generated { // a user with image:write may have imported the same build
 		b.Image += "-ns"
-		img, err = resource.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
+		img, err = image.ImportBuild(ctx, a, c, archive, b.Image, source(b.Job.Namespace, b.Job.ID))
 	}
 	if errors.Is(err, api.ErrForbidden) {
 		return fmt.Errorf("%w\n  To push the image instead of importing it, name a registry in --image; for a "+

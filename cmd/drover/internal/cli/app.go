@@ -16,7 +16,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/jobspecs"
 )
 
@@ -53,7 +52,7 @@ type App struct {
 
 	Getenv func(name string) string
 	Notify func(c chan<- os.Signal, signals ...os.Signal) // signal.Notify, for `agent`
-	Dial   clienttls.DialFunc                             // for tests; nil means TCP
+	Dial   DialFunc                                       // for tests; nil means TCP
 
 	Machine Machine // where services are installed
 

@@ -16,7 +16,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
 )
 
@@ -24,7 +23,7 @@ import (
 type Connection struct {
 	URLs     []string // as configured by the user or the context
 	CA       TrustedCA
-	Verifier *clienttls.Verifier
+	Verifier *TLSVerifier
 	servers  *failover.Transport // nil if the command must not fail over
 
 	transport http.RoundTripper // of the client
@@ -75,7 +74,7 @@ func (a *App) connect() (*http.Client, error) {
 	if c.CA, err = a.chooseCA(given); err != nil {
 		return nil, err
 	}
-	c.Verifier = &clienttls.Verifier{Given: Names(given, HostPort), ServerName: a.expectedServerName()}
+	c.Verifier = &TLSVerifier{Given: Names(given, HostPort), ServerName: a.expectedServerName()}
 	c.Verifier.Trust(c.CA.Certs, c.CA.System)
 	if c.CA.Explicit {
 		c.Verifier.Outdated = sync.OnceFunc(func() {

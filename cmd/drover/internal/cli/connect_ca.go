@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 )
 
 // maxCAFileSize limits the size of a CA file, in bytes. A bundle of all public CAs is about 250 KiB.
@@ -41,7 +39,7 @@ func (a *App) chooseCA(addrs []string) (TrustedCA, error) {
 		return TrustedCA{System: true}, nil
 	}
 	ca = TrustedCA{System: a.Context.Authority == "", Source: a.contextSource()}
-	if ca.Certs, err = clienttls.Parse([]byte(text)); err != nil {
+	if ca.Certs, err = ParseCertificates([]byte(text)); err != nil {
 		return ca, fmt.Errorf("read the CA certificate of %s: %w\n  Replace it: drover context set %s --ca-cert <file>",
 			ca.Source, err, a.Context.Name)
 	}
@@ -80,8 +78,8 @@ func (a *App) ExplicitCA(env bool) (TrustedCA, error) {
 // readCA parses the certificates in the file named by value. The value may also be the PEM text itself, as CI systems
 // store it in environment variables.
 func (a *App) readCA(value string) ([]*x509.Certificate, error) {
-	if clienttls.IsPEM(value) {
-		return clienttls.Parse([]byte(value))
+	if isPEM(value) {
+		return ParseCertificates([]byte(value))
 	}
 	const maxNameLen = 255
 	if len(filepath.Base(value)) > maxNameLen || strings.Contains(value, "\n") {
@@ -95,7 +93,7 @@ func (a *App) readCA(value string) ([]*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	certs, err := clienttls.Parse(data)
+	certs, err := ParseCertificates(data)
 	if err != nil {
 		return nil, fmt.Errorf("cannot use %s: %w", value, err)
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth/trust"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
 )
 
@@ -93,7 +92,7 @@ func (a *App) contextUpdater(conn *Connection) func(addr string, info *api.Acces
 		if reflect.DeepEqual(updated, known) {
 			return
 		}
-		if certs, err := clienttls.Parse([]byte(cmp.Or(updated.Authority, updated.ClusterCA))); err == nil &&
+		if certs, err := ParseCertificates([]byte(cmp.Or(updated.Authority, updated.ClusterCA))); err == nil &&
 			!conn.CA.Explicit {
 			conn.Verifier.Trust(certs, conn.CA.System)
 		}
@@ -116,22 +115,22 @@ func (c *SavedContext) UpdateServers(addr string, info *api.AccessInfo) {
 // UpdateCA replaces the cluster's CA certificates in the context. It keeps a CA that the user supplied for
 // operator-provided certificates.
 func (c *SavedContext) UpdateCA(text string) {
-	if _, err := clienttls.Parse([]byte(text)); err != nil {
+	if _, err := ParseCertificates([]byte(text)); err != nil {
 		return
 	}
 	if c.Authority == "" {
 		c.ClusterCA = text
 		return
 	}
-	pinned, _ := clienttls.Parse([]byte(c.Authority)) // empty if the PEM is invalid
+	pinned, _ := ParseCertificates([]byte(c.Authority)) // empty if the PEM is invalid
 	if slices.ContainsFunc(pinned, trust.IsAuthority) {
-		c.Authority = clienttls.Encode(slices.DeleteFunc(pinned, trust.IsAuthority)) + text
+		c.Authority = EncodeCertificates(slices.DeleteFunc(pinned, trust.IsAuthority)) + text
 	}
 }
 
 // Trusts reports whether the context contains any of the CAs, comparing their public keys.
 func (c *SavedContext) Trusts(cas []*x509.Certificate) bool {
-	trusted, _ := clienttls.Parse([]byte(cmp.Or(c.Authority, c.ClusterCA))) // empty if the context has no CA
+	trusted, _ := ParseCertificates([]byte(cmp.Or(c.Authority, c.ClusterCA))) // empty if the context has no CA
 	return slices.ContainsFunc(trusted, func(x *x509.Certificate) bool {
 		return slices.ContainsFunc(cas, func(y *x509.Certificate) bool {
 			return bytes.Equal(x.RawSubjectPublicKeyInfo, y.RawSubjectPublicKeyInfo)

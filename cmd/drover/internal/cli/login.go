@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth/trust"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/failover"
 )
 
@@ -58,7 +57,7 @@ func (a *App) LoginVerified(ctx context.Context, exchange Exchange) (*api.ACLTok
 	if err != nil {
 		return nil, err
 	}
-	a.Context.Authority = clienttls.Encode(ca.Certs)
+	a.Context.Authority = EncodeCertificates(ca.Certs)
 
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
@@ -69,7 +68,7 @@ func (a *App) LoginVerified(ctx context.Context, exchange Exchange) (*api.ACLTok
 // invitation. It returns "" if the system already trusts the agent's certificate.
 func loginCA(ctx context.Context, a *App, invitation trust.Invitation, urls []string) (string, error) {
 	if ca, err := a.ExplicitCA(false); err != nil || ca.Explicit {
-		return clienttls.Encode(ca.Certs), err
+		return EncodeCertificates(ca.Certs), err
 	}
 	deadline, _ := ctx.Deadline() // Redeem sets one
 	timeout := time.Until(deadline) / time.Duration(len(urls)+1)
@@ -88,7 +87,7 @@ func loginCA(ctx context.Context, a *App, invitation trust.Invitation, urls []st
 	err := errors.Join(errs...)
 	// The servers may use an operator-provided certificate from a private CA.
 	if ca, _ := a.ExplicitCA(true); IsUnknownCA(err) && ca.Explicit {
-		return clienttls.Encode(ca.Certs), nil
+		return EncodeCertificates(ca.Certs), nil
 	}
 	if IsUnknownCA(err) {
 		return "", fmt.Errorf("%w\n  Request a new invitation. If the servers use a certificate from a private CA, "+
@@ -126,9 +125,9 @@ func (a *App) obtainToken(ctx context.Context, caSource string, exchange Exchang
 		return nil, err
 	}
 	ca := TrustedCA{System: a.Context.Authority == "", Source: caSource, Explicit: true}
-	ca.Certs, _ = clienttls.Parse([]byte(a.Context.Authority)) // empty if the context has no CA
+	ca.Certs, _ = ParseCertificates([]byte(a.Context.Authority)) // empty if the context has no CA
 	a.Conn = &Connection{URLs: given, CA: ca,
-		Verifier: &clienttls.Verifier{Given: Names(given, HostPort), ServerName: a.Context.ServerName}}
+		Verifier: &TLSVerifier{Given: Names(given, HostPort), ServerName: a.Context.ServerName}}
 	a.Conn.Verifier.Trust(ca.Certs, ca.System)
 	servers := failover.New(failover.Config{Given: given, Base: a.Conn.Verifier.Transport(a.Dial)})
 

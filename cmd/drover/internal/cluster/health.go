@@ -9,7 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/problems"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/state"
 )
 
@@ -51,7 +51,7 @@ Exit codes:
 }
 
 func writeHealth(w io.Writer, o *state.Overview) error {
-	causes := problems.Causes(o.Problems)
+	causes := job.RootCauses(o.Problems)
 	summary := "Cluster is healthy"
 	if o.More > 0 {
 		summary = "At least " + cli.Plural(len(causes), "problem")
@@ -67,6 +67,6 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 	fmt.Fprintf(w, "%s%s %d of %s running on %s.\n", summary, separator, o.Allocs.Running,
 		cli.Plural(o.Allocs.Wanted, "allocation"), cli.Plural(o.Nodes.Ready, "node"))
 
-	problems.Write(w, api.JobProblems{Problems: o.Problems, More: o.More, Warnings: o.Warnings})
+	job.WriteProblems(w, api.JobProblems{Problems: o.Problems, More: o.More, Warnings: o.Warnings})
 	return nil
 }

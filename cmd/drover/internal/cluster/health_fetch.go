@@ -19,7 +19,7 @@ func fetchHealth(ctx context.Context, c *api.Client) (*state.Overview, error) {
 	defer cancel()
 	o, err := c.Overview(leaderCtx)
 	timedOut := leaderCtx.Err() != nil
-	if err == nil || !timedOut && !errors.Is(err, api.ErrNoLeader) {
+	if err == nil || (!timedOut && !errors.Is(err, api.ErrNoLeader)) {
 		return o, err
 	}
 

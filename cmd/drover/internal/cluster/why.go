@@ -14,10 +14,10 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/ingress"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
-	"github.com/drover-io/drover/cmd/drover/internal/problems"
-	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/cmd/drover/internal/service"
 	"github.com/drover-io/drover/state"
 )
 
@@ -56,7 +56,7 @@ current one has no match, unless you pass --namespace.`,
 				fmt.Fprintln(a.Out, cli.Colorize(a.Out, cli.ColorBold, "==> "+cli.UpperFirst(x.String())))
 				failures = append(failures, x.explain(ctx, r, c, s))
 				if x.Health != nil {
-					problems.WriteOfJob(a.Out, x.Namespace, *x.Health)
+					job.WriteJobProblems(a.Out, x.Namespace, *x.Health)
 				}
 			}
 			return errors.Join(failures...)
@@ -84,7 +84,7 @@ func readServiceProblems(ctx context.Context, r *cli.Query, c *api.Client, found
 				return y.Kind == kindJob && y.Namespace == x.Namespace && y.Name == id
 			})
 		})
-		health := problems.Read(ctx, r, c, x.Namespace, jobs...)
+		health := job.ReadProblems(ctx, r, c, x.Namespace, jobs...)
 		found[i].Health = &health
 	}
 	return nil
@@ -96,11 +96,11 @@ func (x subject) explain(ctx context.Context, r *cli.Query, c *api.Client, s cli
 	case kindJob:
 		return job.ShowWhy(ctx, r, x.Namespace, x.Name, s)
 	case kindService:
-		return resource.ShowServiceWhy(ctx, r, c, x.Namespace, x.Name, s)
+		return service.ShowWhy(ctx, r, c, x.Namespace, x.Name, s)
 	case kindNode:
 		return node.ShowWhy(ctx, r, x.ID, s)
 	case kindHost:
-		return s.Print(r.App.Out, x.route, func(w io.Writer) error { return resource.WriteIngressTest(w, x.route) })
+		return s.Print(r.App.Out, x.route, func(w io.Writer) error { return ingress.WriteTest(w, x.route) })
 	}
 
 	if err := alloc.ShowWhy(ctx, r, x.ID, s); err != nil || s.MachineReadable() {

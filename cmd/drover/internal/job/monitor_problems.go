@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/problems"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -18,13 +17,13 @@ const certificateWait, certificatePoll = 15 * time.Second, 500 * time.Millisecon
 // printProblems prints what else affects the job once the outcome is known, and its URLs if it is serving.
 func (m *versionMonitor) printProblems(ctx context.Context, serving bool) {
 	r := &cli.Query{App: m.app}
-	found := problems.Read(ctx, r, m.client, m.namespace, m.id)
+	found := ReadProblems(ctx, r, m.client, m.namespace, m.id)
 
 	if serving && ordersCertificates(m.job) && awaitsOrder(found) && m.app.Cmd != nil && m.app.Cmd.Name() == "deploy" {
 		_ = m.printf("Waiting up to %s for a certificate.\n", certificateWait)
 		start := time.Now()
 		for awaitsOrder(found) && time.Since(start) < certificateWait && pause.For(ctx, certificatePoll) == nil {
-			found = problems.Read(ctx, r, m.client, m.namespace, m.id)
+			found = ReadProblems(ctx, r, m.client, m.namespace, m.id)
 		}
 	}
 
@@ -36,7 +35,7 @@ func (m *versionMonitor) printProblems(ctx context.Context, serving bool) {
 		found.Problems = slices.DeleteFunc(found.Problems, isOutcome)
 		found.Warnings, found.Uncertified = slices.DeleteFunc(found.Warnings, isOutcome), nil
 	}
-	problems.WriteOfJob(m.app.Out, m.namespace, found)
+	WriteJobProblems(m.app.Out, m.namespace, found)
 }
 
 func ordersCertificates(j *state.Job) bool {
@@ -52,7 +51,7 @@ func ordersCertificates(j *state.Job) bool {
 
 func awaitsOrder(found api.JobProblems) bool {
 	failed := func(p state.Problem) bool { return p.Kind == state.ProblemCertificate }
-	return len(problems.PendingHosts(found)) > 0 && !slices.ContainsFunc(found.Problems, failed)
+	return len(pendingHosts(found)) > 0 && !slices.ContainsFunc(found.Problems, failed)
 }
 
 // isOutcome reports whether a problem would repeat the outcome that the monitor has just printed.

@@ -18,7 +18,8 @@ func (m *versionMonitor) printSnapshots(r *state.Rollout) {
 		}
 
 		waits := !u.Taken() && u.Error == "" && !u.Waived
-		if waits || state.IsCompleteUndoName(u.Name) { // a restore reports the snapshot of the contents that it replaces
+		// A restore reports the snapshot of the contents that it replaces.
+		if waits || state.IsCompleteUndoName(u.Name) {
 			continue
 		}
 		if text := cli.OneLine(verdict.OfSnapshot(u)); m.firstReport("snapshot "+u.Volume, text) {

@@ -16,7 +16,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/problems"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -113,7 +112,7 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 			return err
 		}
 	}
-	st.Health = problems.Read(ctx, r, c, job.Namespace, job.ID)
+	st.Health = ReadProblems(ctx, r, c, job.Namespace, job.ID)
 	st.URLs = jobURLs(ctx, r, c, job.Job, allocs)
 	st.readRegions(ctx, r.App, o)
 	return s.PrintNamed(r.App.Out, st, st.ID, func(w io.Writer) error {
@@ -210,7 +209,7 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 		return err
 	}
 	if !o.short {
-		problems.WriteOfJob(w, st.Namespace, st.Health)
+		WriteJobProblems(w, st.Namespace, st.Health)
 		writeNewerImages(w, st.NewerImages)
 	}
 	if o.short || st.StartsRuns() {

@@ -10,7 +10,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/problems"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -54,12 +53,12 @@ func ShowWhy(ctx context.Context, r *cli.Query, namespace, prefix string, s cli.
 		return err
 	}
 
-	out := jobExplanation{Explanation: e, Health: problems.Read(ctx, r, c, found.Namespace, found.ID)}
+	out := jobExplanation{Explanation: e, Health: ReadProblems(ctx, r, c, found.Namespace, found.ID)}
 	return s.Print(r.App.Out, out, func(w io.Writer) error {
 		if err := writePlacement(ctx, r, c, w, found, e); err != nil {
 			return err
 		}
-		problems.WriteOfJob(w, found.Namespace, out.Health)
+		WriteJobProblems(w, found.Namespace, out.Health)
 		if found.Stop || startsRuns(&found) {
 			return nil
 		}

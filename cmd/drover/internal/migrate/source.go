@@ -24,7 +24,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/textfile"
 )
@@ -135,7 +134,7 @@ type source struct {
 	token, region string
 }
 
-func newSource(c sourceConfig, dial clienttls.DialFunc) (*source, error) {
+func newSource(c sourceConfig, dial cli.DialFunc) (*source, error) {
 	if c.address == "" {
 		return nil, errors.New("the address of the Nomad cluster is missing\n" +
 			"  Set NOMAD_ADDR or --nomad-address, for example to http://127.0.0.1:4646")

@@ -299,7 +299,8 @@ func (s *storage) sharing(namespace, name string, existing []api.VolumeView) []s
 		return nil
 	}
 	return advice("Namespace %s uses volume %q too, and a volume has one owner in Drover. Once that namespace owns "+
-		"it, run %s.", owner, name, wording.InlineCommand("volume share --with "+wording.ShellQuote(namespace), owner, name))
+		"it, run %s.", owner, name,
+		wording.InlineCommand("volume share --with "+wording.ShellQuote(namespace), owner, name))
 }
 
 // inVolumesOption reports whether a task's volumes option has a named volume. Without a volume_driver, Nomad resolves

@@ -11,7 +11,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/state"
 )
 
@@ -77,7 +76,7 @@ type rotation struct {
 func (r *rotation) run(ctx context.Context, req api.RotateRequest, yes bool) error {
 	a := r.app
 	if info, err := r.c.AccessInfo(ctx); err == nil { // on failure, RotateKeys reports the error
-		r.cas, _ = clienttls.Parse([]byte(info.CACert)) // an open cluster has none
+		r.cas, _ = cli.ParseCertificates([]byte(info.CACert)) // an open cluster has none
 	}
 	if req.Distrust {
 		fmt.Fprint(a.Err, distrustWarning)
@@ -152,7 +151,7 @@ func (r *rotation) trustCurrentCAs(ctx context.Context, final bool) {
 		}
 		return
 	}
-	certs, _ := clienttls.Parse([]byte(info.CACert)) // UpdateCA ignores an invalid certificate
+	certs, _ := cli.ParseCertificates([]byte(info.CACert)) // UpdateCA ignores an invalid certificate
 	if conn := a.Conn; conn != nil {
 		conn.Verifier.Trust(append(slices.DeleteFunc(slices.Clone(conn.CA.Certs), trust.IsAuthority), certs...),
 			conn.CA.System)

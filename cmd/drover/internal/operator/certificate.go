@@ -9,7 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/cmd/drover/internal/ingress"
 	"github.com/drover-io/drover/state/rule"
 )
 
@@ -43,7 +43,7 @@ The certificate is renewed automatically. To renew it now, run the command again
 			if detach {
 				return err
 			}
-			if err := resource.WaitForCertificate(ctx, a, c.APICertificates, host); err != nil {
+			if err := ingress.WaitForCertificate(ctx, a, c.APICertificates, host); err != nil {
 				return fmt.Errorf("%w\n  The cluster keeps retrying; to stop it, run `drover operator certificate "+
 					"remove %s`",
 					err, host)
@@ -68,12 +68,12 @@ func newCertificateList(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			table := resource.CertificateList(a, found)
+			table := ingress.CertificateList(a, found)
 			table.Empty = "The API has no ACME certificate. Order one with `drover operator certificate add <host>`."
 			table.Columns = slices.DeleteFunc(table.Columns, func(c cli.Column[api.Certificate]) bool {
 				return c.Header == "Namespace" || c.Header == "Service"
 			})
-			return resource.PrintCertificates(a, s, table)
+			return ingress.PrintCertificates(a, s, table)
 		}),
 	}
 	s.AddFlags(cmd)

@@ -6,8 +6,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// NewOperatorCommand returns the `operator` command.
-func NewOperatorCommand(a *cli.App) *cobra.Command {
+// NewCommand returns the `operator` command.
+func NewCommand(a *cli.App) *cobra.Command {
 	return cli.NewGroupCommand("operator", "Administer the cluster and its servers",
 		"  drover operator raft list-peers\n  drover operator snapshot save backup.snap",
 		cli.NewGroupCommand("raft", "Manage the Raft configuration", "  drover operator raft list-peers",

@@ -1,0 +1,2 @@
+// Package namespace implements `drover namespace` and `drover quota`, and parses the files that they apply.
+package namespace

@@ -1,0 +1,2 @@
+// Package service implements `drover service`, and explains services for `drover why`.
+package service
