@@ -9,12 +9,12 @@ import (
 	"sort"
 	"time"
 
-	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/apply/prereq"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/images/imagenode"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/jobcheck"
 	"github.com/drover-io/drover/jobspecs/templates"
@@ -39,11 +39,11 @@ func (a *Agent) backend() apiserver.Backend {
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.uiHandler(), UILabel: a.uiLabel,
 		ExternalAddr: a.externalAddr,
 		Secure:       a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer, CheckPurged: a.checkPurged,
-		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a}, OwnRemoval: a.removal.read,
+		Panics: a.panics, Rejected: a.rejections.add, Doctor: a.newDoctor(), OwnRemoval: a.removal.read,
 		SyncUpgrade: a.syncUpgrade, SiteProbe: a.siteProbe, Region: a.region,
 		CustomCertificate: func() bool { return a.Config().TLS.CertFile != "" },
 	}
-	resolver := node.ImageResolver{Peers: a.peers, Drivers: a.opts.Drivers}
+	resolver := imagenode.Resolver{Peers: a.peers, Drivers: a.opts.Drivers}
 	if a.opts.Drivers == nil {
 		resolver.Pulls = new(a.cfg.Drivers.Containers.Pulls(a.cfg.Drivers.PlainHTTP))
 	}

@@ -17,6 +17,8 @@ import (
 const (
 	gossipProbeInterval = 4 * time.Second
 	gossipProbeTimeout  = 1500 * time.Millisecond
+	// gossipPings is how many gossip pings are tried before a probe fails.
+	gossipPings = 4
 	// An agent probes the members that follow it by ID, until liveSuccessors of them are alive. Two failing paths show
 	// which node is at fault.
 	liveSuccessors, maxSuccessors = 2, 4

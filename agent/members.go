@@ -366,3 +366,8 @@ func (m *members) count() map[string]int {
 	}
 	return counts
 }
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
+}

@@ -13,16 +13,9 @@ import (
 // LatestFingerprint returns what the node last found out about itself. The caller must not modify it.
 func (c *Client) LatestFingerprint() *state.Node { return c.current() }
 
-// Exposure is a port at which the machine accepts traffic.
-type Exposure struct {
-	Addr  netip.Addr
-	Port  hostports.Port
-	Owner string // what gets the traffic, such as a program's name; "" if unknown
-}
-
 // RedirectedPorts returns the ports that the node forwards to allocations without a socket: published ports, and those
 // of TCP routes.
-func (c *Client) RedirectedPorts() (all []Exposure) {
+func (c *Client) RedirectedPorts() (all []hostports.Exposure) {
 	for _, a := range c.runner.Assigned() {
 		for _, p := range a.Ports {
 			addr, err := netip.ParseAddr(p.HostIP)
@@ -33,7 +26,7 @@ func (c *Client) RedirectedPorts() (all []Exposure) {
 			for _, protocol := range []string{"tcp", "udp"} {
 				if p.Protocol == "" || p.Protocol == protocol {
 					port := hostports.Port{Number: p.HostPort, Protocol: protocol}
-					all = append(all, Exposure{Addr: addr, Port: port, Owner: "published port"})
+					all = append(all, hostports.Exposure{Addr: addr, Port: port, Owner: "published port"})
 				}
 			}
 		}
@@ -41,7 +34,7 @@ func (c *Client) RedirectedPorts() (all []Exposure) {
 	return append(all, c.tcpRoutePorts()...)
 }
 
-func (c *Client) tcpRoutePorts() (all []Exposure) {
+func (c *Client) tcpRoutePorts() (all []hostports.Exposure) {
 	table := c.NetTable()
 	if table == nil {
 		return nil
@@ -56,7 +49,7 @@ func (c *Client) tcpRoutePorts() (all []Exposure) {
 		for i := range table.Services {
 			for _, p := range table.Services[i].TCP {
 				port := hostports.Port{Number: p.Port, Protocol: "tcp"}
-				all = append(all, Exposure{Addr: addr, Port: port, Owner: "TCP route"})
+				all = append(all, hostports.Exposure{Addr: addr, Port: port, Owner: "TCP route"})
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"github.com/drover-io/drover/api/imageshare"
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
@@ -43,3 +44,6 @@ func (t *term) awaitTags(ctx context.Context) (wasIdle bool) {
 	}
 	return true
 }
+
+// UseImageRefresher sets the function that the leader calls before a run of a job that asks for the newest builds.
+func (s *Server) UseImageRefresher(refresh imageshare.Refresher) { s.refresher.Store(&refresh) }

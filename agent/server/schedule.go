@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/images/imageleader"
 	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
@@ -28,7 +29,7 @@ const (
 // for a change or a requested wakeup time. It is level-triggered and never acts on the content of an event.
 func (t *term) schedule(ctx context.Context) error {
 	sc := t.scheduler
-	defer panics.Wait(&sc.builds.running)
+	defer panics.Wait(&sc.builds.Running)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -59,7 +60,7 @@ type scheduler struct {
 	opts           sched.Options
 	cursor         sched.Cursor
 	launcher       launcher
-	builds         buildChecks
+	builds         imageleader.BuildChecks
 	execJobs       execJobs
 	variables      sched.VariableCursor
 	pods           sched.PodCursor
@@ -187,7 +188,7 @@ func (sc *scheduler) launch(ctx context.Context, snap *state.Snapshot, now int64
 	}
 
 	cmds, wake = sc.launcher.launches(snap, now, snap.AcceptedDate(now, sc.s.cfg.Clock()).UnixNano())
-	cmds, checked := sc.builds.hold(ctx, snap, cmds, now, sc.s.refresher.Load())
+	cmds, checked := sc.builds.Hold(ctx, snap, cmds, now, sc.s.refresher.Load())
 	return cmds, earliest(wake, checked)
 }
 

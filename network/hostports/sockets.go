@@ -95,3 +95,10 @@ func parseAddr(text string) (netip.AddrPort, bool) {
 	n, err := strconv.ParseUint(port, 16, 16)
 	return netip.AddrPortFrom(addr.Unmap(), uint16(n)), ok && err == nil
 }
+
+// Exposure is a port at which the machine accepts traffic.
+type Exposure struct {
+	Addr  netip.Addr
+	Port  Port
+	Owner string // what gets the traffic, such as a program's name; "" if unknown
+}

@@ -1,4 +1,4 @@
-package agent
+package doctor
 
 import (
 	"cmp"
@@ -25,10 +25,10 @@ type probeTarget struct {
 
 // probeTargets lists the other members. It does not rely on gossip alone, which misses nodes whose gossip port is
 // blocked.
-func (d doctor) probeTargets() []probeTarget {
+func (d *Doctor) probeTargets() []probeTarget {
 	var out []probeTarget
-	seen := map[string]bool{d.NodeID(): true}
-	for _, m := range slices.DeleteFunc(d.members.all(), d.hasRelocated) {
+	seen := map[string]bool{d.NodeID: true}
+	for _, m := range slices.DeleteFunc(d.Members(), d.hasRelocated) {
 		if !seen[m.Tags.ID] && m.Status != gossip.Left && !d.wasRemoved(m.Tags.ID) {
 			out = append(out, probeTarget{id: m.Tags.ID, name: m.Tags.Name, rpc: m.Tags.PeerAddr, gossip: m.Addr,
 				api: m.Tags.HTTPAddr, inGossip: true, local: m.Tags.LocalAddr,
@@ -41,8 +41,8 @@ func (d doctor) probeTargets() []probeTarget {
 			out, seen[t.id] = append(out, t), true
 		}
 	}
-	if d.server != nil {
-		for n := range d.server.Store().Snapshot().Nodes() {
+	if d.Snapshot != nil {
+		for n := range d.Snapshot().Nodes() {
 			if !seen[n.ID] && n.Status != state.NodeStatusDown {
 				out = append(out, probeTarget{id: n.ID, name: n.Name, rpc: n.PeerAddr, api: n.HTTPAddr,
 					local: withHost(n.PeerAddr, n.HostIP), at: n.Location()})
@@ -59,14 +59,14 @@ func (d doctor) probeTargets() []probeTarget {
 
 // wasRemoved reports whether this server knows that a node was removed. Gossip lists a removed node until it is
 // detected as dead.
-func (d doctor) wasRemoved(id string) bool {
-	return d.server != nil && d.server.Store().Snapshot().WasRemoved(id)
+func (d *Doctor) wasRemoved(id string) bool {
+	return d.Snapshot != nil && d.Snapshot().WasRemoved(id)
 }
 
 // rememberedServers returns the other servers that are stored with the node's keys. If the node has a network table,
 // servers that are missing from it are omitted.
-func (d doctor) rememberedServers() (out []probeTarget) {
-	m, table := d.peerTLS.keys(), d.NetTable()
+func (d *Doctor) rememberedServers() (out []probeTarget) {
+	m, table := d.Keys(), d.NetTable()
 	if m == nil || len(m.Peers) != len(m.Servers) {
 		return nil
 	}
@@ -89,25 +89,20 @@ func (d doctor) rememberedServers() (out []probeTarget) {
 				t.at.PublicAddress = n.Public.String()
 			}
 		}
-		if rpc != d.addrs.peer && t.id != d.NodeID() {
+		if rpc != d.Addrs.RPC && t.id != d.NodeID {
 			out = append(out, t)
 		}
 	}
 	return out
 }
 
-func hostOf(addr string) string {
-	host, _, _ := net.SplitHostPort(addr)
-	return host
-}
-
 // podPort is a UDP port that receives packets for a member's allocations. The zero value means that there is none.
 type podPort struct{ purpose, addr string }
 
 // podPort returns the port to which one member sends packets for another's allocations, at its address within its site.
-func (d doctor) podPort(fromID, toID string) podPort {
+func (d *Doctor) podPort(fromID, toID string) podPort {
 	table := d.NetTable()
-	if table == nil || d.cfg.Network.Transport == config.TransportRouted || d.opts.Drivers != nil {
+	if table == nil || d.Config.Network.Transport == config.TransportRouted || d.SimulatedMachine {
 		return podPort{}
 	}
 
@@ -122,4 +117,9 @@ func (d doctor) podPort(fromID, toID string) podPort {
 		return podPort{api.PurposeWireGuard, netip.AddrPortFrom(host, state.EncryptedOverlayPort).String()}
 	}
 	return podPort{api.PurposeOverlay, netip.AddrPortFrom(host, state.OverlayPort).String()}
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
 }

@@ -1,4 +1,4 @@
-package server
+package imageleader
 
 import (
 	"context"
@@ -18,13 +18,10 @@ const (
 	buildCheckAge = time.Minute
 )
 
-// UseImageRefresher sets the function that the leader calls before a run of a job that asks for the newest builds.
-func (s *Server) UseImageRefresher(refresh imageshare.Refresher) { s.refresher.Store(&refresh) }
-
-// buildChecks delays the launches of periodic jobs until their tags have been resolved again. The scheduler itself must
-// not wait for a registry.
-type buildChecks struct {
-	running sync.WaitGroup
+// BuildChecks delays the launches of periodic jobs until their tags have been resolved again. The scheduler itself must
+// not wait for a registry. The zero value is ready to use, by one goroutine.
+type BuildChecks struct {
+	Running sync.WaitGroup // counts the checks in progress
 	checks  map[buildCheckKey]*buildCheck
 }
 
@@ -40,8 +37,8 @@ type buildCheck struct {
 	warning string // valid once done is closed
 }
 
-// hold removes the launches that must wait from cmds, and starts their checks. refresh may be nil.
-func (b *buildChecks) hold(
+// Hold removes the launches that must wait from cmds, and starts their checks. refresh may be nil.
+func (b *BuildChecks) Hold(
 	ctx context.Context, snap *state.Snapshot, cmds []state.Command, now int64, refresh *imageshare.Refresher,
 ) (ready []state.Command, wake int64) {
 	maps.DeleteFunc(b.checks, func(_ buildCheckKey, c *buildCheck) bool { return now >= c.expires })
@@ -74,7 +71,7 @@ func (b *buildChecks) hold(
 }
 
 // check returns the result of a launch's check, and starts it if necessary.
-func (b *buildChecks) check(
+func (b *BuildChecks) check(
 	ctx context.Context, l state.Launch, now int64, refresh imageshare.Refresher,
 ) (warning string, done bool) {
 	key := buildCheckKey{state.JobKey{Namespace: l.Namespace, ID: l.JobID}, l.Until}
@@ -92,7 +89,7 @@ func (b *buildChecks) check(
 		b.checks = map[buildCheckKey]*buildCheck{}
 	}
 	b.checks[key] = c
-	b.running.Go(func() {
+	b.Running.Go(func() {
 		defer close(c.done)
 		_ = panics.FromContext(ctx).Do(panics.API, func() error { // a panic is recorded, and the run starts
 			c.warning = refresh(ctx, key.job)

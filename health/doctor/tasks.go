@@ -1,4 +1,4 @@
-package agent
+package doctor
 
 import (
 	"context"
@@ -11,27 +11,27 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// taskNode is what the checks of a node's tasks need of it.
-type taskNode interface {
+// TaskNode is what the checks of a node's tasks need of it.
+type TaskNode interface {
 	RunningPods() []podprobe.Pod
 	DNSDomain() string
 	NetTable() *state.NetTable
 }
 
 // checkTasks checks that the tasks of this node can use DNS and reach the other nodes.
-func (d doctor) checkTasks(ctx context.Context) []api.Finding {
-	if d.client == nil || d.opts.Drivers != nil { // the machine runs no tasks, or is simulated
+func (d *Doctor) checkTasks(ctx context.Context) []api.Finding {
+	if d.Client == nil || d.SimulatedMachine {
 		return nil
 	}
 
-	findings := probeFromTasks(ctx, podprobe.New(d.client.DNSDomain()), d.client, d.NodeID())
+	findings := probeFromTasks(ctx, podprobe.New(d.Client.Tasks.DNSDomain()), d.Client.Tasks, d.NodeID)
 	for i := range findings {
-		findings[i].Node = d.cfg.Name
+		findings[i].Node = d.Config.Name
 	}
 	return findings
 }
 
-func probeFromTasks(ctx context.Context, p podprobe.Prober, n taskNode, nodeID string) []api.Finding {
+func probeFromTasks(ctx context.Context, p podprobe.Prober, n TaskNode, nodeID string) []api.Finding {
 	pods, table := n.RunningPods(), n.NetTable()
 	if len(pods) == 0 || table == nil {
 		const reason = "no allocation with its own IP address is running on the node; deploy a job to check this"

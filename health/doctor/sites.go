@@ -1,4 +1,4 @@
-package agent
+package doctor
 
 import (
 	"context"
@@ -15,16 +15,16 @@ import (
 )
 
 // self describes this agent as the other members see it.
-func (d doctor) self() probeTarget {
+func (d *Doctor) self() probeTarget {
 	return probeTarget{
-		id: d.NodeID(), name: d.cfg.Name, rpc: d.addrs.peer, local: d.addrs.local, gossip: d.addrs.gossip,
-		api: d.addrs.http, at: site.Location{Site: d.cfg.Site, PublicAddress: d.cfg.PublicAddress},
+		id: d.NodeID, name: d.Config.Name, rpc: d.Addrs.RPC, local: d.Addrs.LocalRPC, gossip: d.Addrs.Gossip,
+		api: d.Addrs.API, at: site.Location{Site: d.Config.Site, PublicAddress: d.Config.PublicAddress},
 	}
 }
 
 // unlistedNodes returns the nodes of a cluster with sites that a worker knows only from its network table. The table
 // has no ports, so this assumes the worker's own.
-func (d doctor) unlistedNodes(listed map[string]bool) (out []probeTarget) {
+func (d *Doctor) unlistedNodes(listed map[string]bool) (out []probeTarget) {
 	table := d.NetTable()
 	if table == nil || table.Self == 0 {
 		return nil
@@ -36,18 +36,18 @@ func (d doctor) unlistedNodes(listed map[string]bool) (out []probeTarget) {
 		}
 
 		host, at := n.HostIP.String(), site.Location{Site: n.Site}
-		if n.Public.IsValid() && n.Site != d.cfg.Site {
+		if n.Public.IsValid() && n.Site != d.Config.Site {
 			host, at.PublicAddress = n.Public.String(), n.Public.String()
 		}
 		out = append(out, probeTarget{
-			id: n.ID, name: n.Name, rpc: withHost(d.addrs.peer, host), gossip: withHost(d.addrs.gossip, host), at: at,
+			id: n.ID, name: n.Name, rpc: withHost(d.Addrs.RPC, host), gossip: withHost(d.Addrs.Gossip, host), at: at,
 		})
 	}
 	return out
 }
 
 // hasRelocated reports whether a member is the dead entry that a node has left in its former pool.
-func (d doctor) hasRelocated(m gossip.Member) bool {
+func (d *Doctor) hasRelocated(m gossip.Member) bool {
 	table := d.NetTable()
 	if table == nil || m.Status == gossip.Alive {
 		return false
@@ -114,8 +114,8 @@ func (t probeTarget) portsOf(to probeTarget, pods podPort) []api.PortProbe {
 }
 
 // probeCallback tests whether an outbound-only member of another site connects to this server on request.
-func (d doctor) probeCallback(ctx context.Context, t probeTarget) ([]api.PortProbe, api.Finding) {
-	p := d.self().probeOf(t, d.addrs.peer, "tcp", api.PurposeRPC).With(api.FindingOK, "")
+func (d *Doctor) probeCallback(ctx context.Context, t probeTarget) ([]api.PortProbe, api.Finding) {
+	p := d.self().probeOf(t, d.Addrs.RPC, "tcp", api.PurposeRPC).With(api.FindingOK, "")
 	clock, err := d.compareClock(ctx, t)
 	if err != nil {
 		clock = api.Finding{Check: preflight.NameSkew, Status: api.FindingSkipped, Message: errNoRPC.Error()}

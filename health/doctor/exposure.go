@@ -1,4 +1,4 @@
-package agent
+package doctor
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/health/preflight"
 	"github.com/drover-io/drover/network/hostports"
@@ -15,7 +14,7 @@ import (
 )
 
 // listExposure lists the ports at which this machine accepts traffic, whichever program has them.
-func (d doctor) listExposure() []api.Finding {
+func (d *Doctor) listExposure() []api.Finding {
 	var sockets []hostports.Socket
 	for _, protocol := range []string{"tcp", "udp"} {
 		found, err := hostports.Listening(protocol)
@@ -25,23 +24,23 @@ func (d doctor) listExposure() []api.Finding {
 		sockets = append(sockets, found...)
 	}
 
-	var all []node.Exposure
+	var all []hostports.Exposure
 	for _, l := range hostports.Identify(sockets) {
-		e := node.Exposure{Addr: l.Addr, Port: l.Port}
+		e := hostports.Exposure{Addr: l.Addr, Port: l.Port}
 		if len(l.Processes) > 0 { // the kernel's own sockets, such as those of tunnels, have none
 			e.Owner = l.Program()
 		}
 		all = append(all, e)
 	}
-	if d.client != nil {
-		all = append(all, d.client.RedirectedPorts()...)
+	if d.Client != nil {
+		all = append(all, d.Client.RedirectedPorts()...)
 	}
 	return describeExposure(all)
 }
 
 // describeExposure returns a finding for each address that other machines may be able to reach.
-func describeExposure(all []node.Exposure) (out []api.Finding) {
-	slices.SortFunc(all, func(a, b node.Exposure) int {
+func describeExposure(all []hostports.Exposure) (out []api.Finding) {
+	slices.SortFunc(all, func(a, b hostports.Exposure) int {
 		return cmp.Or(a.Addr.Compare(b.Addr), a.Port.Number-b.Port.Number,
 			cmp.Compare(a.Port.Protocol, b.Port.Protocol), cmp.Compare(a.Owner, b.Owner))
 	})

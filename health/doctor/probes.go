@@ -1,7 +1,6 @@
-package agent
+package doctor
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -34,8 +33,8 @@ var (
 )
 
 // probe tests each of a member's ports and compares its clock with the local one.
-func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProbe, clock api.Finding) {
-	probes = d.self().portsOf(t, d.podPort(d.NodeID(), t.id))
+func (d *Doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProbe, clock api.Finding) {
+	probes = d.self().portsOf(t, d.podPort(d.NodeID, t.id))
 	if probes == nil {
 		return d.probeCallback(ctx, t)
 	}
@@ -46,7 +45,7 @@ func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProb
 		if p.Purpose == api.PurposeAPI && !ownHost {
 			return p.With(api.FindingSkipped, "the node advertises its API on a different host address")
 		}
-		return preflight.ProbeTCP(ctx, d.network.Dial, p)
+		return preflight.ProbeTCP(ctx, d.Dial, p)
 	})
 	err := errNoRPC
 	if probes[0].Status == api.FindingOK {
@@ -66,7 +65,7 @@ func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProb
 }
 
 // probeEach runs all probes of one protocol concurrently.
-func (d doctor) probeEach(probes []api.PortProbe, protocol string, run func(api.PortProbe) api.PortProbe) {
+func (d *Doctor) probeEach(probes []api.PortProbe, protocol string, run func(api.PortProbe) api.PortProbe) {
 	var wg sync.WaitGroup
 	for i, p := range probes {
 		switch {
@@ -75,7 +74,7 @@ func (d doctor) probeEach(probes []api.PortProbe, protocol string, run func(api.
 			probes[i] = p.With(api.FindingSkipped, "the address is unknown because gossip has not discovered the node")
 		default:
 			wg.Go(func() {
-				defer d.panics.Recover(panics.API)
+				defer d.Panics.Recover(panics.API)
 				probes[i] = run(p)
 			})
 		}
@@ -84,12 +83,12 @@ func (d doctor) probeEach(probes []api.PortProbe, protocol string, run func(api.
 }
 
 // compareClock measures a member's clock skew. It pings twice, because the first ping may include a TLS handshake.
-func (d doctor) compareClock(ctx context.Context, t probeTarget) (f api.Finding, err error) {
+func (d *Doctor) compareClock(ctx context.Context, t probeTarget) (f api.Finding, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probePingTimeout)
 	defer cancel()
 	for range 2 {
-		sent, start := d.opts.Clock(), time.Now()
-		pong, err := d.peers.To(t.rpc).Ping(ctx)
+		sent, start := d.Clock(), time.Now()
+		pong, err := d.Peers.To(t.rpc).Ping(ctx)
 		half := time.Since(start) / 2
 		switch {
 		case err != nil:
@@ -97,7 +96,7 @@ func (d doctor) compareClock(ctx context.Context, t probeTarget) (f api.Finding,
 		case t.id != "" && pong.NodeID != t.id:
 			return f, fmt.Errorf("another node responds at %s", site.Describe(t.rpc))
 		}
-		f = preflight.CheckSkew(time.Unix(0, pong.Date).Sub(sent.Add(half)), half, d.cfg.Name)
+		f = preflight.CheckSkew(time.Unix(0, pong.Date).Sub(sent.Add(half)), half, d.Config.Name)
 	}
 	return f, nil
 }
@@ -110,11 +109,11 @@ func skipReason(err error) string {
 }
 
 // probeUDP tests a UDP port. rpcErr is non-nil if the member's agent cannot be reached by RPC.
-func (d doctor) probeUDP(ctx context.Context, t probeTarget, p api.PortProbe, rpcErr error) api.PortProbe {
+func (d *Doctor) probeUDP(ctx context.Context, t probeTarget, p api.PortProbe, rpcErr error) api.PortProbe {
 	sharesPool := t.inGossip && t.at.PathTo(d.self().at) != site.Callback
 	pinged := p.Purpose == api.PurposeGossip && sharesPool && !errors.Is(rpcErr, errUnresponsive)
 	for i := 0; pinged && i < gossipPings && ctx.Err() == nil; i++ {
-		if d.members.Ping(t.id) {
+		if d.GossipPing(t.id) {
 			return p.With(api.FindingOK, "")
 		}
 	}
@@ -136,17 +135,17 @@ func (d doctor) probeUDP(ctx context.Context, t probeTarget, p api.PortProbe, rp
 }
 
 // sendDatagrams sends datagrams to a member's UDP port and reports whether its agent saw them.
-func (d doctor) sendDatagrams(ctx context.Context, t probeTarget, p api.PortProbe) (arrived bool, err error) {
+func (d *Doctor) sendDatagrams(ctx context.Context, t probeTarget, p api.PortProbe) (arrived bool, err error) {
 	to, err := netip.ParseAddrPort(p.Addr)
-	if _, host := d.network.(hostNetwork); err != nil || !host || !to.Addr().Is4() {
+	if err != nil || d.SimulatedNetwork || !to.Addr().Is4() {
 		return false, errors.New("UDP probes need an IPv4 address")
 	}
-	from, _ := netip.ParseAddr(d.addrs.hostIP) // if invalid, the kernel picks the source address
-	req := &api.DatagramRequest{NodeID: d.NodeID(), Purpose: p.Purpose, Nonce: rand.Text()}
+	from, _ := netip.ParseAddr(d.Addrs.HostIP) // if invalid, the kernel picks the source address
+	req := &api.DatagramRequest{NodeID: d.NodeID, Purpose: p.Purpose, Nonce: rand.Text()}
 	ctx, stop := context.WithCancel(ctx)
 	var sending errgroup.Group
 	sending.Go(func() error { return preflight.SendDatagrams(ctx, from, to, req.Nonce) })
-	got, err := d.peers.To(t.rpc).AwaitDatagram(ctx, req)
+	got, err := d.Peers.To(t.rpc).AwaitDatagram(ctx, req)
 	stop()
 	if err = errors.Join(err, sending.Wait()); err != nil {
 		return false, err
@@ -155,26 +154,25 @@ func (d doctor) sendDatagrams(ctx context.Context, t probeTarget, p api.PortProb
 }
 
 // AwaitDatagram watches one of this node's UDP ports for a probe.
-func (d doctor) AwaitDatagram(req *api.DatagramRequest) (*api.DatagramResponse, error) {
-	_, gossipPort := splitAddr(d.addrs.gossip)
-	port, known := map[string]int{api.PurposeGossip: cmp.Or(d.cfg.Ports.Serf, gossipPort),
+func (d *Doctor) AwaitDatagram(req *api.DatagramRequest) (*api.DatagramResponse, error) {
+	port, known := map[string]int{api.PurposeGossip: d.Addrs.GossipPort,
 		api.PurposeOverlay: state.OverlayPort, api.PurposeWireGuard: state.EncryptedOverlayPort}[req.Purpose]
 	if !known {
 		return nil, api.NewError(api.CodeInvalid, "", "no UDP port has the purpose %.40q", req.Purpose)
 	}
-	if _, host := d.network.(hostNetwork); !host {
-		return nil, api.NewError(api.CodeUnavailable, "", "the network of %s is simulated", d.cfg.Name)
+	if d.SimulatedNetwork {
+		return nil, api.NewError(api.CodeUnavailable, "", "the network of %s is simulated", d.Config.Name)
 	}
 	arrived, err := preflight.AwaitDatagram(uint16(port), req.Nonce)
 	if err != nil {
-		return nil, api.NewError(api.CodeUnavailable, "", "%s: %s", d.cfg.Name, err)
+		return nil, api.NewError(api.CodeUnavailable, "", "%s: %s", d.Config.Name, err)
 	}
 	return &api.DatagramResponse{Arrived: arrived}, nil
 }
 
 // probeBack asks a member to probe this node. outbound holds the probes from this node to the member.
-func (d doctor) probeBack(ctx context.Context, t probeTarget, outbound []api.PortProbe) []api.PortProbe {
-	inbound := t.portsOf(d.self(), d.podPort(t.id, d.NodeID()))
+func (d *Doctor) probeBack(ctx context.Context, t probeTarget, outbound []api.PortProbe) []api.PortProbe {
+	inbound := t.portsOf(d.self(), d.podPort(t.id, d.NodeID))
 	if inbound == nil {
 		return nil
 	}
@@ -182,7 +180,7 @@ func (d doctor) probeBack(ctx context.Context, t probeTarget, outbound []api.Por
 	var got *api.Diagnosis
 	err := errNoRPC
 	if outbound[0].Status == api.FindingOK {
-		got, err = d.peers.To(t.rpc).ProbeMe(ctx, &api.ProbeMeRequest{NodeID: d.NodeID()})
+		got, err = d.Peers.To(t.rpc).ProbeMe(ctx, &api.ProbeMeRequest{NodeID: d.NodeID})
 	}
 
 	for i, p := range inbound {

@@ -1,4 +1,4 @@
-package node
+package imagenode
 
 import (
 	"cmp"
@@ -17,15 +17,14 @@ import (
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
-	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 )
 
 // resolveTimeout limits tag resolution, so that an unreachable registry does not block job submission.
 const resolveTimeout = 5 * time.Second
 
-// ImageResolver resolves image tags to digests.
-type ImageResolver struct {
+// Resolver resolves image tags to digests.
+type Resolver struct {
 	Peers   *peers.Peers
 	Drivers map[string]runtime.Driver // query the registries if Pulls is nil
 	Pulls   *containerd.PullConfig
@@ -34,7 +33,7 @@ type ImageResolver struct {
 
 // Resolve returns the current digest of each tag. Imported images are looked up in the cluster, and all others in their
 // registries.
-func (r ImageResolver) Resolve(ctx context.Context, queries []api.ImageQuestion) []api.ImageAnswer {
+func (r Resolver) Resolve(ctx context.Context, queries []api.ImageQuestion) []api.ImageAnswer {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	results := make([]api.ImageAnswer, len(queries))
@@ -56,7 +55,7 @@ func (r ImageResolver) Resolve(ctx context.Context, queries []api.ImageQuestion)
 	return results
 }
 
-func (r ImageResolver) resolveImage(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+func (r Resolver) resolveImage(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
 	if q.Login != "" {
 		return r.tryLogin(ctx, q)
 	}
@@ -86,7 +85,7 @@ func (r ImageResolver) resolveImage(ctx context.Context, q api.ImageQuestion) ap
 }
 
 // queryRegistry does not send credentials that refer to a task's secrets: registries lock accounts after wrong logins.
-func (r ImageResolver) queryRegistry(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+func (r Resolver) queryRegistry(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
 	interpolated := false
 	for _, value := range q.Auth {
 		text, _ := value.(string)
@@ -109,7 +108,7 @@ func (r ImageResolver) queryRegistry(ctx context.Context, q api.ImageQuestion) a
 
 // resolveWithRetries waits about three seconds for a registry that is restarting. A tag that stays unpinned makes the
 // next submission replace the job's tasks.
-func (r ImageResolver) resolveWithRetries(
+func (r Resolver) resolveWithRetries(
 	ctx context.Context, config map[string]any,
 ) (digest, registryError string, err error) {
 	const attempts = 7
@@ -124,7 +123,7 @@ func (r ImageResolver) resolveWithRetries(
 
 var errNoResolver = errors.New("this agent has no driver that can query the registry")
 
-func (r ImageResolver) resolveTag(
+func (r Resolver) resolveTag(
 	ctx context.Context, config map[string]any,
 ) (digest, registryError string, err error) {
 	if r.Pulls != nil {
@@ -140,7 +139,7 @@ func (r ImageResolver) resolveTag(
 }
 
 // describe asks a registry for the platforms and volumes of an image.
-func (r ImageResolver) describe(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+func (r Resolver) describe(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
 	if r.Pulls == nil {
 		return api.ImageAnswer{Image: q.Image}
 	}
@@ -157,7 +156,7 @@ func (r ImageResolver) describe(ctx context.Context, q api.ImageQuestion) api.Im
 }
 
 // inspectLocal returns the volumes of an image that this node has.
-func (r ImageResolver) inspectLocal(ctx context.Context, image api.LocalImage) api.ImageAnswer {
+func (r Resolver) inspectLocal(ctx context.Context, image api.LocalImage) api.ImageAnswer {
 	inspector, ok := r.Local["containerd"].(runtime.VolumeInspector)
 	if !ok {
 		return api.ImageAnswer{Error: "this agent has no driver that can inspect images"}
@@ -176,7 +175,7 @@ func (r ImageResolver) inspectLocal(ctx context.Context, image api.LocalImage) a
 	return out
 }
 
-func (r ImageResolver) tryLogin(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+func (r Resolver) tryLogin(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
 	auth := taskconfig.AuthOf(map[string]any{"auth": []any{q.Auth}})
 	if auth.Empty() || taskconfig.RegistryOf(q.Login+"/image") != q.Login {
 		return api.ImageAnswer{Error: "a login requires a host and credentials"}
@@ -203,17 +202,4 @@ func answerFor(err error) api.ImageAnswer {
 		return api.ImageAnswer{Error: err.Error(), Cause: cause.Untrusted}
 	}
 	return api.ImageAnswer{Error: err.Error()}
-}
-
-// readRegistryLogin implements runtime.Config.RegistryLogin.
-func (c *Client) readRegistryLogin(ctx context.Context, a *state.Alloc, host string) (user, secret string, err error) {
-	req := &api.NodeLoginRequest{NodeID: c.cfg.NodeID, AllocID: a.ID, Host: host}
-	err = c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
-		login, err := peer.NodeRegistryLogin(ctx, req)
-		if err == nil {
-			user, secret = login.Username, login.Password
-		}
-		return err
-	})
-	return user, secret, err
 }

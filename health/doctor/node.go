@@ -1,4 +1,4 @@
-package agent
+package doctor
 
 import (
 	"fmt"
@@ -8,18 +8,19 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/health/preflight"
 	"github.com/drover-io/drover/network/hostports"
+	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
 )
 
 // checkNode checks what tasks need of this node. It reads the node's own fingerprint, so it needs no leader.
-func (d doctor) checkNode() []api.Finding {
-	if d.client == nil {
+func (d *Doctor) checkNode() []api.Finding {
+	if d.Client == nil {
 		return nil
 	}
 
-	n := d.client.LatestFingerprint()
-	return slices.Concat(checkDrivers(n), checkPodNetwork(n), checkIngress(n, d.client.ForeignPorts()),
-		describeForwarding(d.client.RestrictsForwarding()))
+	n := d.Client.Fingerprint()
+	return slices.Concat(checkDrivers(n), checkPodNetwork(n), checkIngress(n, d.Client.ForeignPorts()),
+		describeForwarding(d.Client.RestrictsForwarding()))
 }
 
 func describeForwarding(restricted bool) []api.Finding {
@@ -83,4 +84,23 @@ func checkIngress(n *state.Node, foreign []hostports.Reservation) []api.Finding 
 	}
 	return []api.Finding{{Check: preflight.NameIngress, Status: api.FindingOK,
 		Message: "the node leaves " + preflight.List(left)}}
+}
+
+// checkHostContainerd warns if the node depends on a containerd that its operator has not chosen.
+func (d *Doctor) checkHostContainerd() []api.Finding {
+	address := containerd.AdoptedAddress(containerd.Config{
+		Address: d.Config.Drivers.ContainerdAddress, DataDir: d.Config.DataDir,
+	})
+	if address == "" || !d.Config.Client.Enabled {
+		return nil
+	}
+
+	return []api.Finding{{
+		Check: "containerd", Status: api.FindingWarning,
+		Message: "containers and images are in the host's containerd at " + address + ", so stopping or removing it, " +
+			"as with Docker, takes them down",
+		Fix: "Set drivers.containerd.address to keep it, or move to the built-in containerd, which restarts the " +
+			"node's tasks. On that node:",
+		Commands: []string{"drover agent move-containerd", "systemctl start drover"},
+	}}
 }

@@ -1,4 +1,4 @@
-package node
+package imagenode
 
 import (
 	"context"
@@ -24,7 +24,7 @@ func (d *loginRecorder) ResolveImage(_ context.Context, config map[string]any) (
 func TestSecretReferenceIsNotSentAsPassword(t *testing.T) {
 	for password, want := range map[string]bool{"literal": true, "${secret.registry.password}": false} {
 		driver := new(loginRecorder)
-		r := ImageResolver{Drivers: map[string]runtime.Driver{"docker": driver}}
+		r := Resolver{Drivers: map[string]runtime.Driver{"docker": driver}}
 
 		got := r.queryRegistry(t.Context(), api.ImageQuestion{Image: "a", Auth: map[string]any{"password": password}})
 		if got.Digest != "sha256:1" || driver.loggedIn != want {
@@ -50,7 +50,7 @@ func TestRestartingRegistryIsAskedAgain(t *testing.T) {
 			api.CodeNotFound: taskconfig.ErrUnknownImage, api.CodeForbidden: taskconfig.ErrRefused,
 		} {
 			driver := &failingRegistry{errs: []error{syscall.ECONNREFUSED, err}}
-			r := ImageResolver{Drivers: map[string]runtime.Driver{"docker": driver}}
+			r := Resolver{Drivers: map[string]runtime.Driver{"docker": driver}}
 			if got := r.queryRegistry(t.Context(), api.ImageQuestion{Image: "a"}); got.Code != want {
 				t.Errorf("got %+v, want %s", got, want)
 			}
