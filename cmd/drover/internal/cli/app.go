@@ -71,7 +71,7 @@ type App struct {
 
 // NewApp returns an App that uses the given streams and the environment of the process.
 func NewApp(in io.Reader, out, errOut io.Writer) *App {
-	return &App{In: in, Out: out, Err: errOut, Getenv: os.Getenv, Notify: signal.Notify, Machine: LocalMachine(),
+	return &App{In: in, Out: out, Err: errOut, Getenv: os.Getenv, Notify: signal.Notify, Machine: localMachine(),
 		AnnouncePrefix: "drover/agent/", FallbackURL: api.DefaultAddr, SocketLink: "/run/drover.sock",
 		AgentTimeout: DefaultAgentTimeout,
 		StartHint:    func(Machine) string { return "" }}

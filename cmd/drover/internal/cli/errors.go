@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -175,3 +176,42 @@ func NeedsLinux(cmd *cobra.Command) error {
 	return fmt.Errorf("`%s` needs Linux\n  Run it on a node. On this system, drover is only a client; connect it to a "+
 		"cluster with `drover login`", cmd.CommandPath())
 }
+
+// Exit codes common to all commands.
+const (
+	ExitFailure        = 1
+	ExitUnknownCommand = 127 // the command does not exist
+	ExitInterrupted    = 130
+)
+
+// ExitCode is an error that only sets the exit code. The command has already printed its message.
+type ExitCode int
+
+// Error implements the error interface.
+func (e ExitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
+
+// ExitError is an error that is printed and sets a specific exit code.
+type ExitError struct {
+	Err  error
+	Code int
+}
+
+// Error returns the message of the underlying error.
+func (e ExitError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the underlying error.
+func (e ExitError) Unwrap() error { return e.Err }
+
+// IsTemporary reports whether a retry, possibly on another server, may succeed.
+func IsTemporary(err error) bool {
+	var apiErr *api.Error
+	return !errors.As(err, &apiErr) || apiErr.Status() > 500 || apiErr.Code == api.CodeBusy
+}
+
+const (
+	// RetryTimeout is how long a command tolerates an unreachable cluster, such as during an election or an agent
+	// restart.
+	RetryTimeout = 30 * time.Second
+	// RetryInterval is the delay between attempts.
+	RetryInterval = 300 * time.Millisecond
+)

@@ -1,12 +1,19 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
-)
+	"unicode"
+	"unicode/utf8"
 
-// This file formats IDs, times, sizes, lists and other values for human-readable output.
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state"
+)
 
 // ShortID shortens an ID to eight characters unless verbose is set.
 func ShortID(id string, verbose bool) string {
@@ -88,3 +95,73 @@ func Bytes[N int64 | uint64](n N) string {
 	}
 	return fmt.Sprintf("%.1f %ciB", x, units[unit])
 }
+
+// YesNo formats a boolean as "yes" or "no".
+func YesNo(yes bool) string {
+	if yes {
+		return "yes"
+	}
+	return "no"
+}
+
+// UpperFirst returns s with its first letter in upper case.
+func UpperFirst(s string) string {
+	r, n := utf8.DecodeRuneInString(s)
+	return string(unicode.ToUpper(r)) + s[n:]
+}
+
+// ShellQuote quotes a word for a shell if necessary.
+func ShellQuote(word string) string { return wording.ShellQuote(word) }
+
+// BriefError returns the message of err without its hint.
+func BriefError(err error) string {
+	var e *api.Error
+	if errors.As(err, &e) {
+		return e.Message
+	}
+	return err.Error()
+}
+
+// JoinNames formats a list of names, truncating a long one.
+func JoinNames(names []string) string {
+	const most = 10
+	if len(names) <= most+1 {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d others", strings.Join(names[:most], ", "), len(names)-most)
+}
+
+// LowerFirst returns s with its first letter in lower case.
+func LowerFirst(s string) string {
+	_, n := utf8.DecodeRuneInString(s)
+	return strings.ToLower(s[:n]) + s[n:]
+}
+
+// FormatImageUpdate describes how a job gets a newer image.
+func FormatImageUpdate(n state.NewerImage) string {
+	switch {
+	case n.Tried:
+		return "manual (tried before)"
+	case n.Refusal != "":
+		return "refused (see drover health)"
+	case n.Error != "":
+		return "none (the last check failed)"
+	case n.UpdateAt != 0 && n.UpdateAt <= time.Now().UnixNano():
+		return "automatic, due (unless unhealthy or paused)"
+	case n.UpdateAt != 0:
+		return "automatic, from " + Time(n.UpdateAt)
+	}
+	return "manual"
+}
+
+// Names returns the name of each item.
+func Names[T any](items []T, name func(T) string) []string {
+	var out []string
+	for _, x := range items {
+		out = append(out, name(x))
+	}
+	return out
+}
+
+// SortedKeys returns the keys of m in ascending order.
+func SortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -15,8 +15,6 @@ import (
 	"github.com/drover-io/drover/internal/atomicfile"
 )
 
-// This file installs the Drover service on a machine and locates its files.
-
 // Locations of the files of the service. The Package paths are used by distribution packages.
 const (
 	ExePath         = "/usr/local/bin/drover"
@@ -32,15 +30,15 @@ const (
 // EnabledUnit exists once the service is enabled. Unlike the data directory, it is visible to every user.
 const EnabledUnit = "/etc/systemd/system/multi-user.target.wants/drover.service"
 
-// Machine is the system on which the service is installed.
+// Machine is the system on which the Drover service is installed. It installs the service and locates its files.
 type Machine struct {
 	Root      string // prefix of every path; "" except in tests
 	UID       int
 	Systemctl func(ctx context.Context, args ...string) error
 }
 
-// LocalMachine returns the machine that this process runs on.
-func LocalMachine() Machine {
+// localMachine returns the machine that this process runs on.
+func localMachine() Machine {
 	return Machine{UID: os.Geteuid(), Systemctl: systemctl}
 }
 

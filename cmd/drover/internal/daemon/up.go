@@ -10,22 +10,6 @@ import (
 	"github.com/drover-io/drover/config"
 )
 
-// restoreFlags are the flags of `up` that restore a cluster.
-type restoreFlags struct {
-	from      string
-	code      func() string
-	at        cli.BackupTimeFlag
-	lostNodes bool
-}
-
-func (f *restoreFlags) add(a *cli.App, cmd *cobra.Command) {
-	fs := cmd.Flags()
-	fs.StringVar(&f.from, "restore", "", "restore a lost cluster from this backup location or snapshot `file`")
-	fs.Var(&f.at, "at", "restore the newest backup up to this time, age or backup ID")
-	fs.BoolVar(&f.lostNodes, "lost-nodes", false, "declare that all earlier machines are permanently powered off")
-	f.code = AddRecoveryCodeFlag(a, cmd)
-}
-
 // membershipFlags returns the configuration flags that `up` and `join` do not accept, because their values are
 // determined by how the agent joined the cluster.
 func membershipFlags() []string {

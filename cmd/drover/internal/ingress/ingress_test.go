@@ -6,8 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/traefikfile"
+	"github.com/drover-io/drover/state"
 )
 
 func TestConfigFromWindows(t *testing.T) {
@@ -46,6 +48,18 @@ func TestEntryPointRejectsEmptyRestriction(t *testing.T) {
 		}
 		if err := cmd.PreRunE(cmd, nil); err == nil || !strings.Contains(err.Error(), flag+" is empty") {
 			t.Errorf("%s: got %v", flag, err)
+		}
+	}
+}
+
+func TestIngressTestShowsTheTargetOfARedirect(t *testing.T) {
+	redirect := state.Middleware{Redirect: &state.RouteRedirect{Regex: `^http://www\.`, Replacement: "https://"}}
+	route := &state.IngressRoute{Route: state.Route{Middlewares: []state.Middleware{redirect}}}
+	for url, want := range map[string]bool{"http://www.a.test/x": true, "http://a.test/x": false} {
+		var out strings.Builder
+		err := WriteTest(&out, &api.IngressTest{URL: url, Route: route})
+		if got := strings.Contains(out.String(), "redirected to https://a.test/x."); got != want || err != nil {
+			t.Errorf("%s: got %q, %v", url, out.String(), err)
 		}
 	}
 }

@@ -166,3 +166,50 @@ func (m *versionMonitor) finishCanaries() error {
 	return m.printf("The canaries of version %d are healthy after %.1f s. The previous version keeps running until "+
 		"you promote them:\n  %s\n", m.version, m.elapsed(), m.commandLine("job promote"))
 }
+
+// followScaling reports whether the job's version differs from the monitored one only in its counts, so that it
+// continues the same deployment. If so, it switches to that version. The outcome of `job scale` is the count itself.
+func (m *versionMonitor) followScaling(ctx context.Context) bool {
+	if m.job.Stop || m.job.AutoReverted() || m.scale != nil {
+		return false
+	}
+	resp, _, err := m.client.JobVersions(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
+	if err != nil {
+		return false
+	}
+
+	versions := map[uint64]*state.Job{}
+	for _, j := range resp.Versions {
+		versions[j.Version] = j
+	}
+	from, to := versions[m.version], versions[m.job.Version]
+	if from == nil || to == nil || !withoutCounts(from).SpecEqual(withoutCounts(to)) {
+		return false
+	}
+
+	_ = m.printf("The job was scaled, and the deployment continues as version %d.\n", to.Version)
+	m.version = to.Version
+	return true
+}
+
+// printSnapshots prints what has become of the snapshots of a rollout, which may be nil.
+func (m *versionMonitor) printSnapshots(r *state.Rollout) {
+	if r == nil {
+		return
+	}
+
+	for _, u := range r.Snapshots {
+		if state.IsCompleteUndoName(u.Name) { // a restore has kept the replaced data, and is reported separately
+			continue
+		}
+
+		waits := !u.Taken() && u.Error == "" && !u.Waived
+		// A restore reports the snapshot of the contents that it replaces.
+		if waits || state.IsCompleteUndoName(u.Name) {
+			continue
+		}
+		if text := cli.OneLine(verdict.OfSnapshot(u)); m.firstReport("snapshot "+u.Volume, text) {
+			_ = m.printf("  %5.1fs  %s\n", m.elapsed(), text)
+		}
+	}
+}

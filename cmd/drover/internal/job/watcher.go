@@ -67,8 +67,11 @@ func newJobWatcher(a *cli.App, c *api.Client, namespace, id string) *jobWatcher 
 		runningSince: map[string]time.Time{}, notReadySince: map[string]time.Time{}}
 }
 
+// manyAllocs is the number of allocations above which only failures are reported individually.
+const manyAllocs = 20
+
 func (w *jobWatcher) hasManyAllocs() bool {
-	return totalCount(w.job) > cli.ManyAllocs || (verdict.NeedsTargets(w.job) && len(w.allocs) > cli.ManyAllocs)
+	return totalCount(w.job) > manyAllocs || (verdict.NeedsTargets(w.job) && len(w.allocs) > manyAllocs)
 }
 
 func (w *jobWatcher) elapsed() float64 { return time.Since(w.started).Seconds() }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
@@ -152,3 +153,27 @@ func (m *migration) decide(o *object, c comparison, write func() error) (func() 
 
 // errOf returns the error of a call whose response is not needed.
 func errOf[T any](_ T, err error) error { return err }
+
+// checkWrite returns why Drover would refuse to write an object of a kind that belongs to no namespace.
+func (m *migration) checkWrite(kind string) error {
+	needed := map[string]api.Capability{kindNamespace: api.CapOperatorWrite, kindNodePool: api.CapNodeWrite,
+		kindPolicy: api.CapACLWrite, kindRole: api.CapACLWrite}[kind]
+
+	if needed != "" && !m.self.Management && !slices.Contains(m.self.Capabilities, string(needed)) {
+		return fmt.Errorf("permission denied: writing it requires %s; use a management token of Drover", needed)
+	}
+	return nil
+}
+
+// checkVariableWrite returns an error if Drover's token may not write a variable.
+func (m *migration) checkVariableWrite(ctx context.Context, o *object) error {
+	if m.self.Management {
+		return nil
+	}
+
+	allowed, err := m.drover.MayWriteVariable(ctx, o.Name, api.QueryOptions{Namespace: o.Namespace})
+	if err == nil && !allowed {
+		return errors.New("permission denied: the token may not write it; use a management token of Drover")
+	}
+	return err
+}

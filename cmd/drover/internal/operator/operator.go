@@ -42,10 +42,3 @@ func NewCommand(a *cli.App) *cobra.Command {
 		newRecoveryCode(a),
 	)
 }
-
-// NewSystemCommand returns the `system` command.
-func NewSystemCommand(a *cli.App) *cobra.Command {
-	return cli.NewGroupCommand("system", "Run cluster maintenance tasks", "  drover system gc",
-		newSystemGC(a),
-	)
-}

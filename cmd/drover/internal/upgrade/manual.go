@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/spf13/cobra"
-
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state/feature"
@@ -20,11 +18,6 @@ func writeManual(w io.Writer, verb string, nodes []string) {
 	if len(nodes) > 0 {
 		fmt.Fprintf(w, "\nThese nodes must be %s by hand:%s\n%s\n", verb, bullets(nodes), manualSteps)
 	}
-}
-
-// withClient returns a RunE function that calls do.
-func withClient(a *cli.App, do func(context.Context, *api.Client) error) func(*cobra.Command, []string) error {
-	return a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error { return do(ctx, c) })
 }
 
 // checkAgents returns an error if a running agent is too old for this version. The leader that makes the plan may have

@@ -230,3 +230,8 @@ func upload(ctx context.Context, a *cli.App, c *api.Client, r *release.Release, 
 	}
 	return nil
 }
+
+// withClient returns a RunE function that calls do.
+func withClient(a *cli.App, do func(context.Context, *api.Client) error) func(*cobra.Command, []string) error {
+	return a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error { return do(ctx, c) })
+}

@@ -11,6 +11,13 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
+// NewSystemCommand returns the `system` command.
+func NewSystemCommand(a *cli.App) *cobra.Command {
+	return cli.NewGroupCommand("system", "Run cluster maintenance tasks", "  drover system gc",
+		newSystemGC(a),
+	)
+}
+
 func newSystemGC(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Jobs"}
 	cmd := &cobra.Command{
