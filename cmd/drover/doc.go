@@ -1,31 +1,37 @@
 // Command drover is the single Drover binary. It contains the agent and the command line. The agent also re-executes it
 // as the embedded containerd, as containerd's shim, and as helper processes such as the init process of exec tasks.
 //
-// This package assembles the command tree and turns errors into exit codes. The commands live in packages below
-// internal. Each package imports only packages that are listed before it:
+// This package assembles the command tree and turns errors into exit codes. It implements completion, docs, help and
+// version. The other commands are in packages below internal, most of which are named after their main command:
 //
-//   - early: starts the init process of exec tasks before the other packages are initialized
-//   - humanize: formatting of IDs, times, sizes and lists
-//   - host: installation of the service on a machine
-//   - clienttls: verification of the agents' certificates
-//   - failover: the choice of a server
-//   - nomadacl: how a policy's meaning differs from Nomad's
-//   - uiproxy: the web UI for several regions
-//   - cli: global flags, the API client, contexts, output formats and queries
 //   - access: acl, audit, context, invite, login, region, sso, ui
-//   - alloc: alloc
-//   - job: job, deploy, deployment, ps
-//   - node: node, site
-//   - resource: image, ingress, namespace, quota, registry, service, var
-//   - volume: plugin, volume
+//   - alloc: alloc, job action, and the shortcuts action, cp, exec, fs, logs and port-forward
+//   - apply: apply, convert, explain, fmt, stack
 //   - backup: backup
-//   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up
-//   - operator: alert, operator, system
-//   - cluster: events, health, status, top, why
-//   - manifest: apply, convert, explain, fmt, stack
+//   - cluster: events, health, rebalance, status, top, why
+//   - daemon: agent, agent-info, config validate, doctor, join, monitor, server, uninstall, up
+//   - image: image, registry
+//   - ingress: ingress
+//   - job: job, deploy, deployment, ps, and the shortcuts init, inspect, plan, run, scale, start, stop and validate
 //   - migrate: migrate, config convert
-//   - release: reading and verifying the files of a release
+//   - namespace: namespace, quota
+//   - node: node, site
+//   - operator: alert, operator, system
+//   - service: service
 //   - upgrade: upgrade
+//   - variable: var
+//   - volume: plugin, volume
+//
+// The remaining packages have no commands:
+//
+//   - cli: what all commands share, such as global flags, the API client, contexts and output formats
+//   - failover: the choice of a server, for cli
+//   - builder: image builds, for deploy and apply
+//   - release: reading and verifying the files of a release, for upgrade
+//   - uiproxy: the web UI for several regions, for ui
+//   - early: starts the init process of a task before the other packages are initialized
+//
+// A command connects with cli.App.WithClient, calls the client of package api, and prints with cli.Output.
 //
 // # Adding a command
 //

@@ -1,3 +1,3 @@
-// Package access implements the commands for authentication and access control: acl, audit, context, invite, login,
-// sso and ui.
+// Package access implements the commands for authentication, access control and the pairing of regions: acl, audit,
+// context, invite, login, region, sso and ui.
 package access

@@ -13,4 +13,8 @@
 //   - WriteTable and WriteKeyValues print rows and fields.
 //   - App.ByteStream passes logs and files to a pipe unchanged.
 //   - App.ReadInput, App.Confirm and App.NewProgressReader read input, prompt the user and show progress.
+//   - ShortID, Ago, Plural, Bytes and the other functions of humanize.go format values for people.
+//
+// TLSVerifier checks the certificates of agents against the CAs that ParseCertificates reads. Machine installs the
+// Drover service and locates its files.
 package cli

@@ -1,2 +1,3 @@
-// Package cluster implements the commands that show the cluster as a whole: events, health, status and top.
+// Package cluster implements the commands that concern the cluster as a whole: events, health, rebalance, status, top
+// and why.
 package cluster

@@ -1,3 +1,3 @@
-// Package daemon implements the commands that run, install, inspect and remove agents: agent, agent-info, config,
-// doctor, join, monitor, server, uninstall and up.
+// Package daemon implements the commands that run, install, inspect and remove agents: agent, agent-info,
+// config validate, doctor, join, monitor, server, uninstall and up.
 package daemon

@@ -1,3 +1,3 @@
-// Package job implements the `drover job`, `drover deployment` and `drover ps` commands, and monitors rollouts
-// for other commands that change jobs.
+// Package job implements `drover job`, `drover deploy`, `drover deployment` and `drover ps`. It also monitors rollouts
+// for other commands that change jobs, and prints problems for `drover health` and `drover why`.
 package job

@@ -1,2 +1,2 @@
-// Package operator implements the `drover operator` and `drover system` commands.
+// Package operator implements `drover operator`, `drover alert` and `drover system`.
 package operator

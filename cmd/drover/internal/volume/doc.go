@@ -1,3 +1,3 @@
-// Package volume implements the volume command for all types of volumes. The parts that depend on the type are listed
-// in kinds.go.
+// Package volume implements `drover volume` for all types of volumes, and `drover plugin`. The parts that depend on the
+// type are listed in kinds.go.
 package volume
