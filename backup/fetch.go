@@ -160,8 +160,8 @@ func choose(entries []ManifestEntry, at time.Time, incomplete bool) (ManifestEnt
 		return ManifestEntry{}, errors.New("the location has no readable backup")
 	}
 	if incomplete && at.IsZero() {
-		return ManifestEntry{}, fmt.Errorf("%w: an unreadable snapshot may be the newest backup; to restore the newest "+
-			"readable one, add --at %s", restic.ErrDamaged, entries[len(entries)-1].ID)
+		return ManifestEntry{}, fmt.Errorf("%w: an unreadable snapshot may be the newest backup; to restore "+
+			"the newest readable one, add --at %s", restic.ErrDamaged, entries[len(entries)-1].ID)
 	}
 	if last := entries[len(entries)-1]; at.IsZero() && time.Until(last.Time) > maxClockSkew {
 		return ManifestEntry{}, fmt.Errorf("backup %s is dated in the future, so it may not be the newest; check this "+

@@ -17,9 +17,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file finds imported images in off-site backups, reports those that have no copy left, and writes the
-// archives that backups contain.
-
 // maxManifestBytes is the limit that an import applies to each manifest and index.
 const maxManifestBytes = 4 << 20
 

@@ -18,7 +18,9 @@ func AuditFile(serverID string) string { return "audit-" + serverID + ".jsonl.gz
 
 // laterEntries returns the backups that have followed chosen in its history, newest first. writer is the location's.
 // known lists the backups that preceded chosen, whatever their dates.
-func laterEntries(entries []ManifestEntry, chosen ManifestEntry, writer string, known []*state.Backup) (later []ManifestEntry) {
+func laterEntries(
+	entries []ManifestEntry, chosen ManifestEntry, writer string, known []*state.Backup,
+) (later []ManifestEntry) {
 	if !Inherits(writer, chosen.Writer) { // another copy of the cluster has taken the location
 		writer = chosen.Writer
 	}
@@ -34,7 +36,9 @@ func laterEntries(entries []ManifestEntry, chosen ManifestEntry, writer string, 
 
 // readLatest takes what a restore must not roll back from the newest readable backup: the revocations and the audit
 // log. m is the manifest of chosen.
-func (f *Fetched) readLatest(ctx context.Context, s store.Store, chosen ManifestEntry, m *Manifest, later []ManifestEntry) error {
+func (f *Fetched) readLatest(
+	ctx context.Context, s store.Store, chosen ManifestEntry, m *Manifest, later []ManifestEntry,
+) error {
 	f.AccessAsOf = f.Backup.Time
 	for _, e := range later {
 		var newer *Manifest

@@ -33,13 +33,13 @@ const (
 
 // Manifest describes a backup.
 type Manifest struct {
-	Format       int // set by Write
+	Format       int // set by WriteManifest
 	ClusterID    string
 	Backup       state.Backup
 	Passwords    map[string]string // by repository
 	RecoveryCode string            // opens the state of this backup, even after a rotation
 	Fenced       bool              `json:",omitempty"` // as in store.Marker
-	AuditLogs    []string          `json:",omitempty"` // names of the files with the servers' audit logs; set by Write
+	AuditLogs    []string          `json:",omitempty"` // the files with the servers' audit logs; set by WriteManifest
 }
 
 // Row returns the backup as a cluster with a writer ID lists it. In its own history, only fenced writers are named.
@@ -61,8 +61,8 @@ type ManifestEntry struct {
 	repository string // set by Fetch
 }
 
-// WriteManifest saves a manifest with the state that writeState produces, and returns the ID of the snapshot. auditLogs are
-// paths on the file system of r.TempDir, from which it removes them.
+// WriteManifest saves a manifest with the state that writeState produces, and returns the ID of the snapshot. auditLogs
+// are paths on the file system of r.TempDir, from which it removes them.
 func WriteManifest(ctx context.Context, r *restic.Repository, m Manifest, writeState func(io.Writer) error,
 	auditLogs ...string) (string, error) {
 	m.Format, m.Backup.Snapshot, m.AuditLogs = format, "", nil
@@ -123,7 +123,9 @@ func entriesOf(snapshots []restic.Snapshot) []ManifestEntry {
 		}
 		entries = append(entries, e)
 	}
-	slices.SortFunc(entries, func(a, b ManifestEntry) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(entries, func(a, b ManifestEntry) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID))
+	})
 	return entries
 }
 

@@ -43,7 +43,8 @@ func TestReadRefusesUnusableManifests(t *testing.T) {
 
 func TestNoBackupWithoutTheState(t *testing.T) {
 	fail := func(io.Writer) error { return io.ErrShortWrite }
-	if _, err := WriteManifest(t.Context(), repositoryThatPrints(t, ""), Manifest{}, fail); !errors.Is(err, io.ErrShortWrite) {
+	_, err := WriteManifest(t.Context(), repositoryThatPrints(t, ""), Manifest{}, fail)
+	if !errors.Is(err, io.ErrShortWrite) {
 		t.Errorf("got %v, want ErrShortWrite", err)
 	}
 }

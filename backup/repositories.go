@@ -40,7 +40,7 @@ func OriginalRepository(repository string) string {
 func RepositoryOf(b *state.Backup) string { return cmp.Or(b.Repository, ClusterRepository) }
 
 // Repositories returns the cluster's repositories at a location and those of the known backups, oldest first. The list
-// starts with Repository, even if that does not exist.
+// starts with ClusterRepository, even if that does not exist.
 func Repositories(ctx context.Context, s store.Store, known ...*state.Backup) ([]string, error) {
 	names, err := s.Dirs(ctx, "")
 	names = append(names, ClusterRepository)

@@ -12,7 +12,9 @@ import (
 
 func TestRepositoriesAreOrderedByNumber(t *testing.T) {
 	dir := t.TempDir()
-	for _, name := range []string{ReplacementRepository("cluster-9"), ReplacementRepository(ClusterRepository), "cluster-old", "volumes"} {
+	for _, name := range []string{
+		ReplacementRepository("cluster-9"), ReplacementRepository(ClusterRepository), "cluster-old", "volumes",
+	} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
 			t.Fatal(err)
 		}

@@ -42,7 +42,9 @@ func TestWriterIsInferredOnlyIfUnambiguous(t *testing.T) {
 		{"", "a.b", time.Unix(3, 0), ""},
 		{"a", "a.b", time.Unix(1, 0), "a"},
 	} {
-		entries := []ManifestEntry{{Writer: tc.first, Time: time.Unix(1, 0)}, {Writer: tc.second, Time: time.Unix(2, 0)}}
+		entries := []ManifestEntry{
+			{Writer: tc.first, Time: time.Unix(1, 0)}, {Writer: tc.second, Time: time.Unix(2, 0)},
+		}
 		if got, err := inferWriter(entries, tc.at); got != tc.want || (err != nil) != (got == "") {
 			t.Errorf("%+v: got %q, %v", tc, got, err)
 		}
@@ -65,7 +67,9 @@ func TestBackupMustBeNamedAfterACopyWithAnEarlierRelease(t *testing.T) {
 		"upgrade was rolled back":   {"p", "", "p", time.Time{}, false},
 		"rehearsal at level 6":      {"", Successor("p"), "p", time.Time{}, false},
 	} {
-		entries := []ManifestEntry{{Writer: tc.first, Time: time.Unix(1, 0)}, {Writer: tc.second, Time: time.Unix(3, 0)}}
+		entries := []ManifestEntry{
+			{Writer: tc.first, Time: time.Unix(1, 0)}, {Writer: tc.second, Time: time.Unix(3, 0)},
+		}
 		chosen, err := choose(selectable(entries, tc.marker, tc.at), tc.at, false)
 		if err != nil {
 			t.Fatal(err)

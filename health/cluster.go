@@ -13,6 +13,9 @@ import (
 	"github.com/drover-io/drover/status/order"
 )
 
+// noReason explains a failure for which the node gave no message.
+const noReason = "the node did not report a reason"
+
 // checkReadyNode reports broken components of a ready node. A component that the node never had is a problem only if an
 // allocation on the node needs it.
 func (o *overview) checkReadyNode(n *state.Node) {
@@ -67,7 +70,7 @@ func (o *overview) checkPodNetwork(n *state.Node) {
 	p := state.Problem{
 		Kind: state.ProblemNetwork, Subject: nodeSubject(n), What: "pod network is degraded",
 		Condition:   state.ConditionPodNetworkFailing,
-		Why:         wording.Sentence(cmp.Or(failure, n.Attributes[state.AttrNoPods], "the node did not report a reason")),
+		Why:         wording.Sentence(cmp.Or(failure, n.Attributes[state.AttrNoPods], noReason)),
 		Count:       len(lost),
 		Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
 	}
@@ -159,7 +162,7 @@ func (o *overview) checkDrivers(n *state.Node) {
 		Kind: state.ProblemDriver, Subject: nodeSubject(n),
 		Condition:   state.ConditionDriverFailing,
 		What:        "unhealthy driver: " + strings.Join(names, ", "),
-		Why:         wording.Sentence(cmp.Or(n.Drivers[names[0]].HealthDescription, "the node did not report a reason")),
+		Why:         wording.Sentence(cmp.Or(n.Drivers[names[0]].HealthDescription, noReason)),
 		Suggestions: []state.Suggested{{Text: "View the node's drivers", Command: nodeCommand("status", n)}},
 	})
 }

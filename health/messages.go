@@ -197,7 +197,8 @@ func (o *overview) stopProblem(j *state.Job, stuck []*state.Alloc) state.Problem
 	tasks := a.TaskStates.Map()
 	for _, name := range a.TaskStates.Names() {
 		if t := tasks[name]; t.State != state.TaskDead && len(t.Events) > 0 {
-			p.Why += fmt.Sprintf(" Task %q is %s: %s", name, t.State, wording.Sentence(t.Events[len(t.Events)-1].Message))
+			p.Why += fmt.Sprintf(" Task %q is %s: %s", name, t.State,
+				wording.Sentence(t.Events[len(t.Events)-1].Message))
 			if t.State == state.TaskRunning && isPoststop(j.Group(a.TaskGroup), name) {
 				p.Suggestions = append(p.Suggestions,
 					state.Suggested{Text: "Kill the poststop task", Command: allocCommand("signal -s SIGKILL", a)})

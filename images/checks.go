@@ -105,8 +105,8 @@ func withRefusal(row state.ImageCheck, job, refusal string) state.ImageCheck {
 	return row
 }
 
-// UnusedChecks returns the rows of a namespace whose tags are not among uses. The rows of the last notification remain until
-// the next one is allowed, because they hold its time.
+// UnusedChecks returns the rows of a namespace whose tags are not among uses. The rows of the last notification remain
+// until the next one is allowed, because they hold its time.
 func UnusedChecks(snap *state.Snapshot, namespace string, uses []Use, now int64) (rows []state.ImageCheck) {
 	used := map[string]bool{}
 	for _, u := range uses {

@@ -21,7 +21,8 @@ func write(t *testing.T, d *files, namespace, alloc string, from, to int64) *fil
 	}
 	loadErr := d.load()
 	f := d.open(keyOf(alloc, "t"), namespace, 7)
-	if err := errors.Join(loadErr, d.add(f, api.LogCopy{Lines: tasklog.EncodeCopy(lines)}), d.shrink(1<<20)); err != nil {
+	addErr := d.add(f, api.LogCopy{Lines: tasklog.EncodeCopy(lines)})
+	if err := errors.Join(loadErr, addErr, d.shrink(1<<20)); err != nil {
 		t.Fatal(err)
 	}
 	return f

@@ -38,7 +38,8 @@ type Store struct {
 	marked  time.Time        // see markOutcomes
 }
 
-// NewStore returns a store in dir, without any I/O. capacity returns how many bytes it may use, or why it must not grow.
+// NewStore returns a store in dir, without any I/O. capacity returns how many bytes it may use, or why it must not
+// grow.
 func NewStore(dir string, snapshot func() *state.Snapshot, capacity func() (int64, error)) *Store {
 	return &Store{
 		snapshot: snapshot, capacity: capacity, opened: time.Now(), rate: rate.NewLimiter(maxRate, 2*maxRate),

@@ -28,7 +28,8 @@ func (r regionRules) byChain(c Config) map[string][]nft.Rule {
 	if r.failover {
 		edge := netip.MustParseAddr(state.ResolverAddr)
 		toEdge := nft.Join(nft.In(nft.Destination, netip.PrefixFrom(edge, 32)), tcp, nft.To(state.DefaultGatewayPort))
-		fromEdge := nft.Join(nft.In(nft.Source, netip.PrefixFrom(edge, 32)), tcp, nft.SourcePort(state.DefaultGatewayPort))
+		fromEdge := nft.Join(nft.In(nft.Source, netip.PrefixFrom(edge, 32)),
+			tcp, nft.SourcePort(state.DefaultGatewayPort))
 		failsOver := nft.Join(tcp, nft.KnownPort(setFailover, nft.Destination), nft.NotTo(setHostTCP))
 		fromPod := nft.Join(failsOver, nft.In(nft.Source, state.PodPrefix(c.Range, c.Number)))
 		toIngressPort := nft.Join(failsOver, nft.NotIn(nft.Destination, c.Range))

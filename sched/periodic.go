@@ -9,8 +9,6 @@ import (
 	"github.com/drover-io/drover/status/order"
 )
 
-// This file starts the runs of periodic jobs that are due.
-
 // launchBatch limits the runs that one command starts. Each run is a new job.
 const launchBatch = 500
 

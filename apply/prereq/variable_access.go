@@ -64,5 +64,6 @@ func describeRefusal(job *state.Job, t *state.Task, v jobspecs.RequiredVariable)
 	}
 	return fmt.Sprintf("task %q cannot start: no policy lets it read variable %q in namespace %q; attach one with %s",
 		t.Name, v.Path, v.Namespace,
-		wording.InlineCommand("acl policy apply --job "+wording.ShellQuote(job.IdentityID()), job.Namespace, "NAME", "FILE"))
+		wording.InlineCommand("acl policy apply --job "+wording.ShellQuote(job.IdentityID()),
+			job.Namespace, "NAME", "FILE"))
 }

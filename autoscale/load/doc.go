@@ -1,4 +1,5 @@
-// Package load measures the load of the task groups that are scaled automatically. It runs on the leader.
+// Package load measures the load of the task groups that are scaled automatically. Scrape runs on a node,
+// where it reads a metric from the Prometheus endpoint of a task. The rest runs on the leader.
 //
 // Each round, a Collector requests counters from the nodes that run allocations of these groups, and from all nodes if
 // a group has an ingress route. It converts the differences from the previous round into one autoscale.Sample per

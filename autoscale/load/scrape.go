@@ -20,9 +20,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file reads single metrics from the Prometheus endpoints of tasks, for the autoscaler. The endpoints belong
-// to users, so the size of a response is limited, redirects are not followed, and errors do not quote the response.
-
 const (
 	maxResponseBytes = 16 << 20
 	maxSeriesBytes   = 1 << 20 // the lines of the requested metric
@@ -33,7 +30,11 @@ const (
 type Dial = func(ctx context.Context, addr string) (net.Conn, error)
 
 // Scrape returns the sum of the series of a metric that an HTTP server at addr exposes, and whether it is a counter.
-func Scrape(ctx context.Context, dial Dial, addr string, m *state.ScalingMetric) (sum float64, counter bool, err error) {
+// The server belongs to a user's task, so the size of its Prometheus response is limited, redirects are not followed,
+// and errors do not quote the response.
+func Scrape(
+	ctx context.Context, dial Dial, addr string, m *state.ScalingMetric,
+) (sum float64, counter bool, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+m.Path, nil)
 	if err != nil {
 		return 0, false, err

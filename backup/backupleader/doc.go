@@ -1,4 +1,5 @@
-// Package backupleader takes, expires, verifies and restores off-site backups. A Service lives for one term of a leader.
+// Package backupleader takes, expires, verifies and restores off-site backups. A Service lives for one term of a
+// leader.
 //
 // One goroutine does all writing at the location: backups, changes of the recovery code, pruning and verification.
 // Restores run beside it, and interrupt pruning. The location is the source of truth, and the state's list of backups

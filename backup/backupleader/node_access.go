@@ -2,6 +2,7 @@ package backupleader
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -81,4 +82,12 @@ func (w *idleWatch) Put(ctx context.Context, name string, r io.Reader, size int6
 		}))
 	}
 	return w.Store.Put(ctx, name, r, size, sum)
+}
+
+// nodeError describes a failed request to a node. The client's advice on choosing an agent is meant for the CLI.
+func nodeError(name string, err error) error {
+	if e, ok := errors.AsType[*api.Error](err); ok && (e.Code == api.CodeUnreachable || e.Code == api.CodeTimeout) {
+		err = api.NewError(e.Code, "check its agent and the network from the leader", "%s", e.Message)
+	}
+	return fmt.Errorf("node %s: %w", name, err)
 }

@@ -2,6 +2,7 @@ package backupleader
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,4 +35,17 @@ func TestHungNodeIsAbandoned(t *testing.T) {
 			stop()
 		}
 	})
+}
+
+func TestAdviceForAnUnreachableNode(t *testing.T) {
+	c, err := api.New(api.Config{Addr: "unix://" + t.TempDir() + "/none"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+
+	_, err = c.NodeBackup(t.Context(), &api.NodeBackupRequest{}, nil)
+	if got := nodeError("n1", err).Error(); !strings.HasSuffix(got, "the network from the leader") {
+		t.Errorf("got %q", got)
+	}
 }

@@ -92,7 +92,8 @@ func TestSecureHosts(t *testing.T) {
 
 	manual := st.All(route(""), func(c *st.Cluster) { c.Job.TaskGroups[0].Services[0].Ingress.Redirect = true })
 	file := func(c *st.Cluster) {
-		c.Node("a").Attributes = map[string]string{state.AttrCertificates: state.CertificateSet{"a.example.com": 1e9}.Encode()}
+		certificates := state.CertificateSet{"a.example.com": 1e9}
+		c.Node("a").Attributes = map[string]string{state.AttrCertificates: certificates.Encode()}
 	}
 	down := func(c *st.Cluster) { c.Node("a").Status = state.NodeStatusDown }
 	st.Check(t, st.All(base, manual), result, st.Cases[string]{

@@ -102,7 +102,8 @@ func (r *ruleset) checkEgress(f Firewall) (out []api.Finding) {
 		if chain == base {
 			verdict = "accept"
 		}
-		command := fmt.Sprintf("%s -I %s -i dr+ -j %s", r.command(), wording.ShellQuote(chain), strings.ToUpper(verdict))
+		command := fmt.Sprintf("%s -I %s -i dr+ -j %s",
+			r.command(), wording.ShellQuote(chain), strings.ToUpper(verdict))
 		if r.tool == "nft" {
 			command = fmt.Sprintf(`nft insert rule %s %s iifname '"dr*"' %s`, r.quotedTable(), wording.ShellQuote(chain),
 				verdict)

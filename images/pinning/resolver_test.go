@@ -3,6 +3,7 @@ package pinning
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 const image = "ghcr.io/app:main"
@@ -275,4 +277,26 @@ func TestNodes(t *testing.T) {
 		1: {"ready": statetest.Ready("b")},
 		0: {"down": statetest.Down("b")},
 	})
+}
+
+func TestAdviceFollowsCause(t *testing.T) {
+	for c, want := range map[cause.Code]string{
+		cause.RateLimited: "registry login", cause.Blocked: "policy", cause.Untrusted: "ca_file", "": "image import",
+	} {
+		q := &query{queryKey: queryKey{image: image}, answer: api.ImageAnswer{Cause: c}}
+		for _, got := range []string{q.warning(""), q.remedy("")} {
+			if !strings.Contains(got, want) || (c != "" && strings.Contains(got, "import")) {
+				t.Errorf("%s: got %q, want %q", c, got, want)
+			}
+		}
+	}
+}
+
+func TestLockedOutLoginLeavesPublicImage(t *testing.T) {
+	s := newSubmission(t)
+	s.answer.Cause, s.public = cause.RateLimited, true
+	_, err := s.pin(t)
+	if got := fmt.Sprint(s.task.Config["image"]); err != nil || got != image+"@"+digest("2") {
+		t.Errorf("got %s, %v", got, err)
+	}
 }

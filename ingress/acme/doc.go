@@ -4,6 +4,6 @@
 // thumbprint, so any node can serve it without knowing about the order. For DNS-01 challenges, it creates and removes
 // TXT records through a DNS provider.
 //
-// The package neither accesses the cluster's state nor decides when to order. It only reports the time that the CA
-// suggests (RFC 9773).
+// Package ingress/certplan decides when to order. A RenewalSchedule only tells it the times that the CA suggests
+// (RFC 9773).
 package acme

@@ -8,12 +8,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file chooses the nodes that forward pod traffic between the outbound-only nodes of different sites.
+// ChooseRelays implements sched.Relays.
 //
 // Both sites must use the same relay, and a node whose agent is down cannot follow a change. A relay is therefore
 // replaced only when it stops working or loses its approval.
-
-// ChooseRelays implements sched.Relays.
 func ChooseRelays(snap *state.Snapshot, settled bool) (relays []state.Relay) {
 	d := decision{snap: snap, settled: settled, unreached: map[path]int{}, unrelayed: map[path]bool{}}
 	needed := map[string]bool{}

@@ -9,11 +9,6 @@ import (
 	"github.com/drover-io/drover/upgrade"
 )
 
-// This file tracks the leases of singletons on the leader, and decides when to fence their allocations.
-//
-// Renewals are kept in memory, for one term. A new leader counts every lease from the start of its term, which is later
-// than any renewal that a quorum confirmed for an earlier leader. The package reads no clock.
-
 const (
 	// FencingInterval is the longest time between two calls of Table.Expire.
 	FencingInterval = time.Second
@@ -23,7 +18,11 @@ const (
 	maxFenced = 5000
 )
 
-// SingletonLeases holds the leases of one term. It is safe for concurrent use.
+// SingletonLeases tracks the leases of singletons on the leader, and decides when to fence their allocations. It reads
+// no clock, and is safe for concurrent use.
+//
+// Renewals are kept in memory, for one term. A new leader counts every lease from the start of its term, which is later
+// than any renewal that a quorum confirmed for an earlier leader.
 type SingletonLeases struct {
 	mu      sync.Mutex
 	checked time.Time            // of the last call of Expire
@@ -71,8 +70,9 @@ func extendedNodes(u *state.Upgrade) (ids []string) {
 //
 // A restore may remove allocations that still hold leases. Until those have expired, extendOnly is set: the node may
 // extend a valid lease, but not acquire one.
-func (t *SingletonLeases) Renew(snap *state.Snapshot, nodeID string, allocIDs []string, now time.Time) (granted []string,
-	extendOnly bool) {
+func (t *SingletonLeases) Renew(
+	snap *state.Snapshot, nodeID string, allocIDs []string, now time.Time,
+) (granted []string, extendOnly bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.observe(snap, now)

@@ -80,7 +80,8 @@ func TestRecordLifecycle(t *testing.T) {
 	must(os.WriteFile(filepath.Join(data, nodeIDFile), []byte("a\n"), 0o600))
 	must(f.Save(false))
 	must(os.RemoveAll(data))
-	if missing := EnrollmentFileOf(dir, data+"/").Check(true); missing == nil || !strings.Contains(missing.Advice, f.Path) {
+	missing := EnrollmentFileOf(dir, data+"/").Check(true)
+	if missing == nil || !strings.Contains(missing.Advice, f.Path) {
 		t.Error("without its directory:", missing)
 	}
 	if missing := EnrollmentFileOf(dir, data+"2").Check(true); missing != nil {

@@ -15,9 +15,6 @@ import (
 	"github.com/drover-io/drover/internal/atomicfile"
 )
 
-// This file records which machine a data directory belongs to, so that an agent notices a cloned disk before it
-// acts as the original node. It protects against mistakes, not against root on a member.
-
 // Machine describes a host. Fields that cannot be read are empty.
 type Machine struct {
 	ID       string // digest of /etc/machine-id, which is confidential

@@ -161,8 +161,8 @@ func (c *Controller) RestoreWarnings(snap *state.Snapshot) []state.Problem {
 	return []state.Problem{p}
 }
 
-// recordedWaitLeft returns how long package fencing waits for the extensions from before the restore that the state
-// has. Declaring a node lost does not shorten that.
+// recordedWaitLeft returns how long liveness.SingletonLeases waits for the extensions from before the restore that the
+// state has. Declaring a node lost does not shorten that.
 func (c *Controller) recordedWaitLeft(snap *state.Snapshot) (left time.Duration) {
 	u := snap.Upgrade()
 	if u == nil {

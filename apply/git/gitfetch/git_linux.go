@@ -35,7 +35,8 @@ const (
 `
 	sshCommand = "ssh -F /dev/null -i " + subprocess.SandboxDir + "/key -o IdentitiesOnly=yes -o BatchMode=yes " +
 		"-o ConnectTimeout=15 -o StrictHostKeyChecking=yes -o HostKeyAlias=pinned -o UpdateHostKeys=no " +
-		"-o CheckHostIP=no -o GlobalKnownHostsFile=/dev/null -o UserKnownHostsFile=" + subprocess.SandboxDir + "/known_hosts"
+		"-o CheckHostIP=no -o GlobalKnownHostsFile=/dev/null -o UserKnownHostsFile=" +
+		subprocess.SandboxDir + "/known_hosts"
 )
 
 // rejection and missingBranch become ErrRejected and ErrNoBranch in the agent.
@@ -63,7 +64,8 @@ func newGit(r Remote) (git, error) {
 	}
 
 	// The server may redirect to HTTPS, but not from HTTPS to another protocol.
-	env := append(os.Environ(), "HOME="+subprocess.SandboxDir, "TMPDIR="+subprocess.SandboxDir, "LC_ALL=C", "GIT_CONFIG_NOSYSTEM=1",
+	env := append(os.Environ(), "HOME="+subprocess.SandboxDir, "TMPDIR="+subprocess.SandboxDir,
+		"LC_ALL=C", "GIT_CONFIG_NOSYSTEM=1",
 		"GIT_TERMINAL_PROMPT=0", "GIT_LITERAL_PATHSPECS=1", "GIT_ALLOW_PROTOCOL=https:"+u.Scheme,
 		"GIT_SSH_COMMAND="+sshCommand)
 	files := map[string]string{".gitconfig": gitConfig}

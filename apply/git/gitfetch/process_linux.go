@@ -29,7 +29,9 @@ func runProcess(ctx context.Context, req request) ([]byte, error) {
 		return nil, err
 	}
 
-	p := subprocess.Sandbox{Args: []string{Command}, Env: subprocess.DownloadEnvironment(), Input: input, MaxOutput: 2 * maxArchive}
+	p := subprocess.Sandbox{
+		Args: []string{Command}, Env: subprocess.DownloadEnvironment(), Input: input, MaxOutput: 2 * maxArchive,
+	}
 	res, err := p.Run(ctx)
 	switch {
 	case err != nil && len(res.Stderr) > 0:

@@ -1,5 +1,5 @@
-// Package gitleader is the leader's controller for the stacks that follow Git. It polls each source, runs apply once for
-// each change of its directory, and reports the outcome to the forge. It never waits for a deployment, and never
+// Package gitleader is the leader's controller for the stacks that follow Git. It polls each source, runs apply once
+// for each change of its directory, and reports the outcome to the forge. It never waits for a deployment, and never
 // repairs drift.
 //
 // Each source has one goroutine, which is replaced when a user changes the source. A cluster without sources has none.

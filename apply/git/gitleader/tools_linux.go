@@ -13,10 +13,8 @@ import (
 	"github.com/drover-io/drover/internal/errs"
 )
 
-// This file lists what the leader uses outside its process for the stacks that follow Git. A simulation replaces
-// these tools through the agent's context, without an exported name in the agent's packages.
-
-// Tools fetches and applies commits, and reports their status. Each function limits its own duration.
+// Tools fetches and applies commits, and reports their status. Each function limits its own duration. These
+// are all that the controller uses outside its process, and a simulation replaces them with WithTools.
 type Tools struct {
 	Head  func(ctx context.Context, r gitfetch.Remote, branch string) (string, error)
 	Fetch func(ctx context.Context, r gitfetch.Remote, commit, path, knownTree string) (gitfetch.Checkout, error)

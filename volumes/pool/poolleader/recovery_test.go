@@ -99,7 +99,8 @@ func TestOrphanWhoseNameHasAnotherKey(t *testing.T) {
 }
 
 func (w *world) conflicts() string {
-	return fmt.Sprint(poolleader.NameConflicts(w.snap(), w.tracker.Orphans(w.snap()), func(string) bool { return true }))
+	visible := func(string) bool { return true }
+	return fmt.Sprint(poolleader.NameConflicts(w.snap(), w.tracker.Orphans(w.snap()), visible))
 }
 
 func TestLateImageIsAProblemUntilDeclined(t *testing.T) {

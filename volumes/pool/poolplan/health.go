@@ -75,7 +75,8 @@ func (p *Planner) inspectPool(n *state.Node, out *Findings) {
 		problem.What, problem.Why = "storage pool is impaired", wording.Sentence(fault)
 	case n.Resources.PoolMB == 0 && p.used[n.ID] > 0:
 		problem.What = "storage pool is unavailable"
-		problem.Why = wording.Sentence(cmp.Or(n.Attributes[state.AttrNoStoragePool], "the node did not report a reason"))
+		reason := cmp.Or(n.Attributes[state.AttrNoStoragePool], "the node did not report a reason")
+		problem.Why = wording.Sentence(reason)
 	case p.free(n) < 0 && -p.free(n) <= snapshotsMB:
 		problem.What = "snapshots take space that volumes have reserved"
 		problem.Why = fmt.Sprintf("Volumes have reserved %d MiB, but manual and lost snapshots of %d MiB leave them "+
@@ -415,4 +416,30 @@ func (i inspector) leftBehind(nodeID string) *state.Volume {
 		}
 	}
 	return nil
+}
+
+// inspectDamage reports damage that does not keep tasks from using the volume.
+func (i inspector) inspectDamage() {
+	if m := i.v.Pool.Primary(); m != nil && m.Status.Repaired != "" {
+		name := m.Status.Repaired
+		dismiss := state.Suggested{Text: "Once you have checked the data, delete the snapshot",
+			Command: wording.Command("volume snapshot delete", i.v.Namespace, i.v.Name, name)}
+		i.warn("volume was repaired", fmt.Sprintf("Its file system had errors, and e2fsck may have removed files or "+
+			"moved them to lost+found. Snapshot %s has the state before the repair.", name),
+			i.suggest("List the snapshots", "snapshot list"), dismiss)
+	}
+
+	for _, m := range i.v.Pool.Replicas() {
+		if m.Status.Mismatch {
+			i.problem("a replica differs from the primary", fmt.Sprintf("Node %s or node %s has damaged blocks. "+
+				"Neither was overwritten. Check both disks, and export the volume from both nodes to compare the data.",
+				i.nodeName(i.v.NodeID), i.nodeName(m.NodeID)))
+		}
+	}
+}
+
+// beingRepaired reports whether the primary is expected to recover without losing the latest writes.
+func (i inspector) beingRepaired() bool {
+	m := i.v.Pool.Primary()
+	return m != nil && m.Status.Damaged && !m.Status.ImageLost() && i.primaryReady(i.u)
 }

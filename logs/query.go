@@ -11,9 +11,6 @@ import (
 	"github.com/drover-io/drover/runtime/tasklog"
 )
 
-// This file selects from the copies of task logs what a request would have read on the node, and marks the gaps.
-// It does no I/O, and decodes lines only as they are consumed.
-
 // Query selects lines. Its Tail and Offset apply to each stream.
 type Query struct {
 	api.LogsRequest
@@ -106,6 +103,8 @@ func (q Query) entries(c *api.LogCopy) iter.Seq[Entry] {
 }
 
 // Select returns what q selects from the copies, merged by time. The entries of each copy keep their order.
+// The result is what the request would have read on the node, with the gaps marked. Lines are decoded only as they are
+// consumed.
 func (q Query) Select(copies []api.LogCopy) iter.Seq[Entry] {
 	type cursor struct {
 		head Entry

@@ -9,12 +9,6 @@ import (
 	"github.com/drover-io/drover/state/rule"
 )
 
-// This file decides which requests get the maintenance page of a stopped job.
-//
-// A request gets it if a stopped job's route matches and no running route does. The ingress block of a job that a user
-// has stopped also keeps its precedence over the less specific routes that existed then, so that a wildcard or a
-// shorter path does not serve another site in its place.
-
 // MaintenanceRoutes returns the routes of the stopped jobs in a table.
 func MaintenanceRoutes(t *state.NetTable) []state.StoppedRoute {
 	if t.Owners == nil {
@@ -24,6 +18,10 @@ func MaintenanceRoutes(t *state.NetTable) []state.StoppedRoute {
 }
 
 // MaintenanceRouter matches requests against the routes of stopped jobs. It is safe for concurrent use.
+//
+// A request gets the maintenance page if a stopped job's route matches and no running route does. The ingress block of
+// a job that a user has stopped also keeps its precedence over the less specific routes that existed then, so that a
+// wildcard or a shorter path does not serve another site in its place.
 type MaintenanceRouter struct {
 	rules *rule.Router[*state.StoppedRoute]
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file checks that submitted jobs keep the rules for Kubernetes pods where a template's hash cannot decide.
-// Versions that were stored before level 6 have no hash.
+// The functions of this file keep the rules for Kubernetes pods where a template's hash cannot decide. Versions that
+// were stored before level 6 have no hash.
 
 // KeepPods calls Snapshot.KeepPods, and describes the result. The job's images must be pinned already, because the
 // block would hold back a moved tag.

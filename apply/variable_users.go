@@ -10,10 +10,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file finds the jobs that use a variable, and what a change to the variable does to their tasks.
-
-// VariableUsers returns the jobs that use the variable at path, which need not exist, sorted by ID. A job uses a variable if one
-// of its allocations has read it, or if a template contains the path. Stopped jobs and finished runs are omitted.
+// VariableUsers returns the jobs that use the variable at path, which need not exist, sorted by ID. A job uses a
+// variable if one of its allocations has read it, or if a template contains the path. Stopped jobs and finished runs
+// are omitted.
 func VariableUsers(snap *state.Snapshot, namespace, path string) []api.VariableUser {
 	users := []api.VariableUser{}
 	for j := range snap.JobsByPrefix(namespace, "") {

@@ -11,9 +11,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file groups a cluster's agents by version, and derives the warning about a lasting mix of versions.
-// Its functions are pure.
-
 // MixGrace is how long agents may run different versions without a warning, as they do during an upgrade by hand.
 const MixGrace = time.Hour
 
@@ -29,8 +26,8 @@ type VersionGroup struct {
 	Agents  []string // names, sorted
 }
 
-// VersionGroups returns the groups of agents, which are keyed by ID. The largest group is first. Agents of unknown version
-// are left out.
+// VersionGroups returns the groups of agents, which are keyed by ID. The largest group is first. Agents of unknown
+// version are left out.
 func VersionGroups(agents map[string]VersionedAgent) []VersionGroup {
 	names := map[string][]string{}
 	for a := range maps.Values(agents) {
@@ -71,7 +68,7 @@ func FindMix(snap *state.Snapshot, servers map[string]VersionedAgent) []VersionG
 	return nil
 }
 
-// MixWarning describes a mix that Find has returned.
+// MixWarning describes a mix that FindMix has returned.
 func MixWarning(mix []VersionGroup) state.Problem {
 	var parts []string
 	for _, g := range mix {

@@ -16,11 +16,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file computes the settings and credentials of a stack's Git source from the stored ones and a request.
-//
-// It keeps the keys that the repository depends on, and never lets a stored password or token reach another host. It
-// does no I/O, checks no permissions, and its errors quote neither URLs nor secrets.
-
 const (
 	defaultBranch = "main"
 	maxToken      = 4 << 10
@@ -36,7 +31,12 @@ type Settings struct {
 type HostKeyScanner func(gitfetch.URL) (string, error)
 
 // UpdateSettings returns the source of a stack after a request. It calls scan only if the other settings are valid.
-func UpdateSettings(stack string, old Settings, req *api.StackFollowRequest, scan HostKeyScanner) (Settings, []string, error) {
+//
+// It keeps the keys that the repository depends on, and never lets a stored password or token reach another host. It
+// checks no permissions, and its errors quote neither URLs nor secrets.
+func UpdateSettings(
+	stack string, old Settings, req *api.StackFollowRequest, scan HostKeyScanner,
+) (Settings, []string, error) {
 	s, warnings := merge(old, req)
 	remote, err := s.validate()
 	if err != nil {

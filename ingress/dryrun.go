@@ -14,10 +14,8 @@ import (
 	"github.com/drover-io/drover/state/rule"
 )
 
-// This file finds the ingress route that a hypothetical request or connection would take, for `drover ingress
-// test`. It follows the same rules as the reverse proxy in ingress/proxy.
-
-// RouteTest holds a request and the routes that it is matched against.
+// RouteTest finds the route that a hypothetical request or connection would take, for `drover ingress test`. It follows
+// the same rules as the reverse proxy in ingress/proxy.
 type RouteTest struct {
 	config    *state.IngressConfig
 	routes    []state.IngressRoute // sorted by precedence
@@ -28,8 +26,8 @@ type RouteTest struct {
 	accepting []*entrypoint.Listener
 }
 
-// NewRouteTest prepares the test of a request, whose URL has the scheme http, https, tcp or udp. It sorts routes. If the client
-// or the node's address local is unknown, every entry point is assumed to accept it.
+// NewRouteTest prepares the test of a request, whose URL has the scheme http, https, tcp or udp. It sorts routes. If
+// the client or the node's address local is unknown, every entry point is assumed to accept it.
 func NewRouteTest(config *state.IngressConfig, routes []state.IngressRoute, owners *state.HostOwners, req *http.Request,
 	local netip.Addr,
 ) *RouteTest {

@@ -27,7 +27,7 @@ const (
 
 var errNoResponse = errors.New("did not respond")
 
-// UpdateConfig connects the loop to the leader of one term.
+// UpdateConfig connects RunUpdates to the leader of one term.
 type UpdateConfig struct {
 	Store  *state.Store
 	Term   uint64

@@ -9,11 +9,11 @@ import (
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
-// This file determines what starting a stopped job runs. If the job's last deployment did not succeed, that is the
-// version with which each group last served, and not the newest one.
-
-// SpecToStart returns the specification with which a stopped job starts, and a warning that says so. It returns nil if that is
-// the current version. Version is that of the stored version with the same groups, or else the next one.
+// SpecToStart returns the specification with which a stopped job starts, and a warning that says so. It returns nil if
+// that is the current version. Version is that of the stored version with the same groups, or else the next one.
+//
+// If the job's last deployment did not succeed, each group starts with the version with which it last served, and not
+// with the newest one.
 func SpecToStart(snap *state.Snapshot, j *state.Job) (spec *state.Job, warning string) {
 	if !j.Stop || j.Purge || !isUnproven(j.Rollout) {
 		return nil, ""

@@ -13,7 +13,8 @@ const (
 	warnCount = 100
 )
 
-// PruneWarnings returns a warning if the unused images are large or many, or if one is on a node that is short of space.
+// PruneWarnings returns a warning if the unused images are large or many, or if one is on a node that is short of
+// space.
 func PruneWarnings(snap *state.Snapshot) []state.Problem {
 	if !needAttention(snap, slices.Collect(snap.Images())) {
 		return nil // without reading all job versions

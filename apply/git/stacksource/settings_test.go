@@ -67,7 +67,8 @@ func TestKeysAndSettingsAreKept(t *testing.T) {
 
 func TestCredentialsStayWithTheirServer(t *testing.T) {
 	key, _ := hostKey(t)
-	old, _ := update(t, Settings{}, request{URL: httpsURL, Policy: "ci", Password: new("p"), StatusToken: new("t")}, nil)
+	first := request{URL: httpsURL, Policy: "ci", Password: new("p"), StatusToken: new("t")}
+	old, _ := update(t, Settings{}, first, nil)
 
 	for name, tt := range map[string]struct {
 		req             request

@@ -12,10 +12,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file follows a CA's suggestions of when to renew certificates (ARI, RFC 9773).
-//
-// The suggestions are only in the leader's memory, and a new leader requests them again. The package places no orders.
-
 const (
 	// The CA's Retry-After is limited to the range that RFC 9773, 4.3.2 suggests.
 	minInterval, defaultInterval, maxInterval = time.Minute, 6 * time.Hour, 24 * time.Hour
@@ -26,8 +22,10 @@ const (
 	maxRecentIssues, recentPeriod = 4, 3 * 24 * time.Hour
 )
 
-// RenewalSchedule holds the suggestions for the current certificates. The zero value is empty. Only one goroutine may call
-// Refresh.
+// RenewalSchedule holds a CA's suggestions of when to renew the current certificates (ARI, RFC 9773). It places no
+// orders. The suggestions are only in the leader's memory, and a new leader requests them again.
+//
+// The zero value is empty. Only one goroutine may call Refresh.
 type RenewalSchedule struct {
 	mu      sync.Mutex
 	entries map[key]entry

@@ -37,8 +37,8 @@ func CheckKeepsData(snap *state.Snapshot, change Change) error {
 	return refusal
 }
 
-// StopFirst removes the canaries and the surge of the groups that Check would refuse for them, and returns a warning
-// for each. It is for an earlier version, whose file a user may not have. job may be a shallow copy of a row.
+// StopFirst removes the canaries and the surge of the groups that CheckKeepsData would refuse for them, and returns a
+// warning for each. It is for an earlier version, whose file a user may not have. job may be a shallow copy of a row.
 func StopFirst(snap *state.Snapshot, job *state.Job) (warnings []string) {
 	if snap.Level() < feature.GrowingVolumes {
 		return nil

@@ -15,14 +15,6 @@ import (
 	"github.com/drover-io/drover/internal/limit"
 )
 
-// This file connects to nodes that accept no connections from other sites.
-//
-// Such a node long-polls every server. To reach it, a server puts a random nonce in the response. The node connects to
-// the server's peer port, sends Byte and the nonce, and then treats the connection as one that it has accepted. The
-// nonce only pairs the connection with its dial: the server starts TLS as the client, and verifies the node.
-//
-// A worker asks a server to splice: to copy between the worker's connection and a callback. TLS runs end to end inside.
-
 const (
 	// CallbackByte is the first byte of a callback.
 	CallbackByte = 0x02
@@ -153,7 +145,7 @@ func (h *Hub) Await(ctx context.Context, t Target, received []string) []string {
 	}
 }
 
-// Accept reads Byte and a nonce, and passes the connection to its dial. After an error, the caller closes it.
+// Accept reads CallbackByte and a nonce, and passes the connection to its dial. After an error, the caller closes it.
 func (h *Hub) Accept(c net.Conn) error {
 	var header [1 + nonceLen]byte
 	if err := readFull(c, header[:]); err != nil {

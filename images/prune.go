@@ -9,8 +9,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file finds the imported images that `drover image prune` removes. Its functions are pure.
-
 // MinPruneAge is how long pruning spares an import by default, because a pipeline may be about to deploy it.
 const MinPruneAge = time.Hour
 

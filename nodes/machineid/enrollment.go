@@ -13,8 +13,8 @@ import (
 	"github.com/drover-io/drover/internal/atomicfile"
 )
 
-// EnrollmentDir holds the records of agents that run as root. It is not below /var, which may be on the missing disk, and
-// not in the configuration directory, which provisioning tools replace.
+// EnrollmentDir holds the records of agents that run as root. It is not below /var, which may be on the missing disk,
+// and not in the configuration directory, which provisioning tools replace.
 const EnrollmentDir = "/etc/drover-nodes"
 
 // Enrollment describes the node that last used a data directory.

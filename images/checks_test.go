@@ -175,7 +175,7 @@ func TestNextJob(t *testing.T) {
 	})
 }
 
-func TestIdle(t *testing.T) {
+func TestNothingToCheck(t *testing.T) {
 	pinned := func(c *st.Cluster) { follows(c.Job) }
 	st.Check(t, nil, func(c *st.Cluster) bool { return NothingToCheck(c.Snapshot()) }, st.Cases[bool]{
 		true: {
@@ -206,7 +206,8 @@ func TestObstacle(t *testing.T) {
 		return moved(func(r *state.ImageCheck) { r.Refusals = map[string]string{id: "wrong architecture"} })
 	}
 
-	st.Check(t, nil, func(c *st.Cluster) bool { return UpdateObstacle(c.Snapshot(), c.Job, c.Now) != "" }, st.Cases[bool]{
+	hasObstacle := func(c *st.Cluster) bool { return UpdateObstacle(c.Snapshot(), c.Job, c.Now) != "" }
+	st.Check(t, nil, hasObstacle, st.Cases[bool]{
 		true: {
 			"two days": failingFor(warnAfter), "refused": refused("db"), "VOLUME": movedAnd(imageVolume),
 			"nothing to follow": image(tag), "stopped group": scaledToZero(state.ScaledByUser),

@@ -61,7 +61,7 @@ func DecideLoss(
 	return cmds, next, lp.wake
 }
 
-// livenessPass holds the state of one call of Decide.
+// livenessPass holds the state of one call of DecideLoss.
 type livenessPass struct {
 	now     int64
 	opts    LossOptions

@@ -26,8 +26,8 @@ const (
 // Watcher does the checks, notifications and updates that are due.
 type Watcher func(context.Context, *CheckSchedule) error
 
-// NothingToCheck reports whether a Watcher has nothing to check and no row to delete. Only a change to the jobs, the imported
-// images or the cluster's settings ends that.
+// NothingToCheck reports whether a Watcher has nothing to check and no row to delete. Only a change to the jobs, the
+// imported images or the cluster's settings ends that.
 func NothingToCheck(snap *state.Snapshot) bool {
 	if snap.Passive() {
 		return true
@@ -47,15 +47,15 @@ func NothingToCheck(snap *state.Snapshot) bool {
 	return true
 }
 
-// CheckSchedule is what a leader remembers between the calls of its Watcher. Each namespace is checked at four fixed times
-// of the day, so a check without news need not be stored, and elections do not postpone the next one.
+// CheckSchedule is what a leader remembers between the calls of its Watcher. Each namespace is checked at four fixed
+// times of the day, so a check without news need not be stored, and elections do not postpone the next one.
 type CheckSchedule struct {
 	checked int64 // the date until which all checks have been started
 	retryAt map[state.JobKey]int64
 }
 
-// NewCheckSchedule returns the schedule of a new leader. lastEntry is the date of the last log entry before its term, or 0
-// in a new cluster. The checks since then may have been missed, so the leader makes up for them once.
+// NewCheckSchedule returns the schedule of a new leader. lastEntry is the date of the last log entry before its term,
+// or 0 in a new cluster. The checks since then may have been missed, so the leader makes up for them once.
 func NewCheckSchedule(lastEntry, date int64) *CheckSchedule {
 	if lastEntry == 0 {
 		return &CheckSchedule{checked: date + int64(firstCheckDelay)}
