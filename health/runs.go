@@ -9,9 +9,6 @@ import (
 	"github.com/drover-io/drover/status"
 )
 
-// launchGrace is how late a periodic run may be.
-const launchGrace = time.Minute
-
 func (o *overview) runsOf(parent *state.Job) status.Runs {
 	if _, known := o.runs[parent]; !known {
 		o.runs[parent] = status.RunsOf(o.snap, parent)
@@ -84,7 +81,7 @@ func (o *overview) checkMissedRun(j *state.Job) {
 	}
 
 	p := state.Problem{Kind: state.ProblemFailing, Subject: subjectOf(j), What: "a scheduled run has not started"}
-	grace, reason := launchGrace, "the leader has not launched it"
+	grace, reason := status.LaunchGrace, "the leader has not launched it"
 	if j.Periodic.Overlap == state.OverlapReplace {
 		grace = batchStartGrace // the previous run has to stop first
 	}
@@ -116,35 +113,13 @@ func (o *overview) blockingRun(j *state.Job) (*state.Job, time.Time) {
 		return nil, time.Time{}
 	}
 
-	if o.within(runs.LastActive.SubmitTime, allowedDuration(o.snap, runs.LastFinished)) {
+	if o.within(runs.LastActive.SubmitTime, status.AllowedDuration(o.snap, runs.LastFinished)) {
 		return nil, time.Time{}
 	}
 
 	started := time.Unix(0, o.out.Now-(o.now-runs.LastActive.SubmitTime)) // even if the date has jumped since
 	schedule.CountFrom(started.Unix())
 	return runs.LastActive, schedule.Next(started)
-}
-
-// allowedDuration returns how long the run after last may make its job skip the schedule. last may be nil.
-func allowedDuration(snap *state.Snapshot, last *state.Job) time.Duration {
-	if last == nil {
-		return 0
-	}
-	return 2 * time.Duration(status.FinishedAt(snap, last)-last.SubmitTime)
-}
-
-// ExcusesSkippedRuns reports whether the last finished run of a periodic job took so long that the next one may overrun
-// the schedule without being reported.
-func ExcusesSkippedRuns(snap *state.Snapshot, j, last *state.Job) bool {
-	schedule, err := j.Periodic.Schedule()
-	if err != nil || !j.Periodic.ProhibitOverlap {
-		return false
-	}
-
-	started := time.Unix(0, snap.Date(last.SubmitTime))
-	schedule.CountFrom(started.Unix())
-	next := schedule.Next(started)
-	return !next.IsZero() && allowedDuration(snap, last)-launchGrace > next.Sub(started)
 }
 
 // checkEarlyRuns warns about a periodic job that skips scheduled times after the date was set back.

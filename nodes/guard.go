@@ -15,14 +15,16 @@ const (
 	guardMinPool      = 4                // smaller pools count as partitioned only if all nodes are unreachable
 )
 
-// States of the eviction guard for one pool; see sched.GuardFree.
+// States of the eviction guard for one pool.
 const (
-	GuardFree    = "free"
-	GuardSlow    = "slow"
-	GuardHolding = "holding"
+	GuardFree    = "free"    // failed nodes are marked down immediately
+	GuardSlow    = "slow"    // nodes are marked down at a limited rate
+	GuardHolding = "holding" // a network failure is likely, so no node is marked down
 )
 
-// Guard implements sched.Guard.
+// Guard keeps a network failure from rescheduling every allocation at the same time. It records which nodes were
+// recently marked down and which pools became unreachable. The zero value is ready to use. A returned Guard is
+// immutable.
 type Guard struct {
 	pools map[string]poolGuard
 }

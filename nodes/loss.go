@@ -11,34 +11,55 @@ import (
 	"github.com/drover-io/drover/status/order"
 )
 
-// Kinds of evidence; see sched.Evidence.
+// Evidence is the liveness of a node as determined from its lease and from probes.
+// See docs/internals/failure-detection.md.
+type Evidence string
+
+// Kinds of evidence, best first. A node without evidence keeps its status.
 const (
-	EvidenceNone    = ""
-	EvidenceFresh   = "fresh"
-	EvidenceAnswers = "answers"
-	EvidenceAccepts = "accepts"
-	EvidenceRefused = "refused"
-	EvidenceSilent  = "silent"
+	EvidenceNone    Evidence = ""
+	EvidenceFresh   Evidence = "fresh"   // the lease is current
+	EvidenceAnswers Evidence = "answers" // the lease has expired, but the agent responds to probes
+	EvidenceAccepts Evidence = "accepts" // the lease has expired; the agent accepts connections only
+	EvidenceRefused Evidence = "refused" // connections are refused: the agent died, containers may run
+	EvidenceSilent  Evidence = "silent"  // unreachable from a quorum of voters, each probing separately
 )
 
-// Observation is a sched.Observation.
+// Observation is the evidence about one node.
 type Observation struct {
-	NodeID, Evidence string
-	Since            int64
-	Boot             uint64
+	NodeID   string
+	Evidence Evidence
+	Since    int64  // cluster time at which this evidence was first observed
+	Boot     uint64 // the agent's boot counter; 0 if unknown
 }
 
-// LossOptions has the fields of sched.Options that concern node loss.
-type LossOptions struct{ LostAfter, EvictionHold time.Duration }
+// LossOptions configures DecideLoss. A zero field takes its default.
+type LossOptions struct {
+	LostAfter    time.Duration // time after which a disconnected node is marked down; 5 minutes by default
+	EvictionHold time.Duration // how long the guard holds evictions in a partitioned pool; 15 minutes by default
+}
+
+// orDefault returns o with defaults for its zero fields.
+func (o LossOptions) orDefault() LossOptions {
+	if o.LostAfter <= 0 {
+		o.LostAfter = 5 * time.Minute
+	}
+	if o.EvictionHold <= 0 {
+		o.EvictionHold = 15 * time.Minute
+	}
+	return o
+}
 
 // changesPerCommand limits the size of a SetNodeStatus command. A change takes up to 300 bytes.
 const changesPerCommand = 1000
 
-// DecideLoss implements sched.NodeLoss.
+// DecideLoss updates the status of nodes from observations. Marking a node down is subject to the eviction guard, whose
+// new state is returned as next. An operator's state.DeclareNodeLost bypasses it, and a down node returns by
+// registering. wake is the cluster time at which to call it again, or 0 to wait for an observation to change.
 func DecideLoss(
 	snap *state.Snapshot, obs []Observation, g Guard, now int64, opts LossOptions,
 ) (cmds []state.Command, next Guard, wake int64) {
-	lp := &livenessPass{now: now, opts: opts, pools: map[string]*poolLiveness{}}
+	lp := &livenessPass{now: now, opts: opts.orDefault(), pools: map[string]*poolLiveness{}}
 	for n := range snap.PresentNodes() { // an unreachable removed node does not indicate a network failure
 		lp.pool(n.NodePool).count(n, g, now)
 	}

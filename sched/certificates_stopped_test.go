@@ -4,11 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/ingress/certplan"
 	"github.com/drover-io/drover/state"
 )
 
 func TestStoppedJobKeepsItsValidCertificates(t *testing.T) {
-	w, o := newWorld(t, Options{}), CertificateOptions{Resolvers: true}
+	w, o := newWorld(t, Options{}), certplan.Options{Resolvers: true}
 	w.must(state.TurnDataKey{ID: "k", Key: make([]byte, 32)})
 	site := certificateRoute("shop", "a.test", "never-issued.test")
 	w.wantCertificates(o, &state.NetTable{Services: []state.NetService{site}}, 0, "a.test never-issued.test")

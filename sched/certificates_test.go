@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/ingress/certplan"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,7 +20,7 @@ func TestCertificateLifecycle(t *testing.T) {
 		{Rule: "Host(`Shop.test`)", Certificate: state.TLSAuto}, {Rule: "Host(`plain.test`)"},
 		{Rule: "Host(`tag.test`) || Host(`*.tag.test`) || Host(`192.0.2.1`)", Certificate: state.TLSResolver},
 	}}}}
-	hostsOnly, withTags := CertificateOptions{}, CertificateOptions{Resolvers: true}
+	hostsOnly, withTags := certplan.Options{}, certplan.Options{Resolvers: true}
 	if cmd, _ := withTags.Wishes(w.snap(), table, 0); len(cmd.Wishes) != 3 || cmd.Wishes[2].Host != "tag.test" {
 		t.Errorf("with Traefik's tags: %+v", cmd)
 	}
@@ -33,7 +34,7 @@ func TestCertificateLifecycle(t *testing.T) {
 			len(again.Forget) > 0 {
 			t.Errorf("at %s: the command is not idempotent: %+v", at, again)
 		}
-		if got := DueCertificates(w.snap(), directory, int64(at)); !slices.Equal(got, want) {
+		if got := certplan.Due(w.snap(), directory, int64(at)); !slices.Equal(got, want) {
 			t.Errorf("due at %s: %q, want %q", at, got, want)
 		}
 	}
@@ -73,7 +74,7 @@ func certificateRoute(namespace, host string, domains ...string) state.NetServic
 }
 
 // wantCertificates updates the certificates and compares the wanted ones with want.
-func (w *world) wantCertificates(o CertificateOptions, table *state.NetTable, date time.Duration, want string) {
+func (w *world) wantCertificates(o certplan.Options, table *state.NetTable, date time.Duration, want string) {
 	w.t.Helper()
 	cmd, _ := o.Wishes(w.snap(), table, int64(date))
 	cmd.Term = w.snap().LeadTerm()
@@ -98,21 +99,21 @@ func TestWildcardCertificates(t *testing.T) {
 	shop := []state.NetService{certificateRoute("shop", "a.x.test", "x.test", "*.x.test"),
 		certificateRoute("shop", "b.x.test"), certificateRoute("shop", "deep.b.x.test")}
 	const separate = "(*.x.test) a.x.test b.x.test deep.b.x.test x.test"
-	dns := CertificateOptions{Resolvers: true, DNS: true}
+	dns := certplan.Options{Resolvers: true, DNS: true}
 	for name, c := range map[string]struct {
-		options CertificateOptions
+		options certplan.Options
 		owners  map[string][]string
 		want    string
 	}{
 		"one order":   {dns, nil, "*.x.test+x.test deep.b.x.test"},
-		"no provider": {CertificateOptions{Resolvers: true}, nil, separate},
-		"other domains": {CertificateOptions{Resolvers: true, DNS: true, DNSDomains: []string{"ax.test"}}, nil,
+		"no provider": {certplan.Options{Resolvers: true}, nil, separate},
+		"other domains": {certplan.Options{Resolvers: true, DNS: true, DNSDomains: []string{"ax.test"}}, nil,
 			separate},
 		"foreign host":   {dns, map[string][]string{"bank.x.test": {"bank"}}, separate},
 		"foreign base":   {dns, map[string][]string{"x.test": {"bank"}}, "*.x.test deep.b.x.test"},
 		"foreign depth":  {dns, map[string][]string{"a.bank.x.test": {"bank"}}, "*.x.test+x.test deep.b.x.test"},
 		"foreign domain": {dns, map[string][]string{"**.x.test": {"bank"}, "a.x.test": {"shop"}}, "a.x.test x.test"},
-		"configured": {CertificateOptions{Resolvers: true, DNS: true, Wildcards: []string{"*.x.test", "*.y.test"}},
+		"configured": {certplan.Options{Resolvers: true, DNS: true, Wildcards: []string{"*.x.test", "*.y.test"}},
 			map[string][]string{"bank.x.test": {"bank"}}, "*.x.test+x.test *.y.test+y.test deep.b.x.test"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -121,7 +122,7 @@ func TestWildcardCertificates(t *testing.T) {
 				0, c.want)
 			skipped := strings.HasPrefix(c.want, "(")
 			health := Overview(w.snap(), state.ClusterHealth{Leader: "a"}, func(string) bool { return true }, 0)
-			if due := DueCertificates(w.snap(), "ca", 0); skipped && slices.Contains(due, "*.x.test") ||
+			if due := certplan.Due(w.snap(), "ca", 0); skipped && slices.Contains(due, "*.x.test") ||
 				skipped != (len(health.Warnings) == 1) {
 				t.Errorf("due: %q, warnings: %+v", due, health.Warnings)
 			}
@@ -130,7 +131,7 @@ func TestWildcardCertificates(t *testing.T) {
 }
 
 func TestHostKeepsCertificateUntilWildcardIsIssued(t *testing.T) {
-	w, o := newWorld(t, Options{}), CertificateOptions{Resolvers: true, DNS: true}
+	w, o := newWorld(t, Options{}), certplan.Options{Resolvers: true, DNS: true}
 	w.must(state.TurnDataKey{ID: "k", Key: make([]byte, 32)})
 	issue := func(host string) {
 		w.must(state.NoteOrder{Term: w.snap().LeadTerm(), Host: host, Issued: &state.IssuedCertificate{
@@ -145,21 +146,21 @@ func TestHostKeepsCertificateUntilWildcardIsIssued(t *testing.T) {
 	w.wantCertificates(o, table, 0, "*.x.test")
 	table.Services = append(table.Services, certificateRoute("shop", "x.test"))
 	w.wantCertificates(o, table, 0, "*.x.test+x.test")
-	if due := DueCertificates(w.snap(), "ca", 0); !slices.Equal(due, []string{"*.x.test"}) {
+	if due := certplan.Due(w.snap(), "ca", 0); !slices.Equal(due, []string{"*.x.test"}) {
 		t.Errorf("after the domain was added, %q are due", due)
 	}
 }
 
 // TestRedeploymentsDoNotResetLimits stops and starts a job, and requests a renewal, every minute for an hour.
 func TestRedeploymentsDoNotResetLimits(t *testing.T) {
-	w, o := newWorld(t, Options{}), CertificateOptions{Resolvers: true}
+	w, o := newWorld(t, Options{}), certplan.Options{Resolvers: true}
 	table := &state.NetTable{Services: []state.NetService{certificateRoute("shop", "x.test")}}
 	term, orders := w.snap().LeadTerm(), 0
 	for date := 10 * time.Hour; date < 11*time.Hour; date += time.Minute {
 		w.wantCertificates(o, &state.NetTable{}, date, "")
 		w.wantCertificates(o, table, date, "x.test")
 		w.must(state.RenewCertificate{Host: "x.test"})
-		for _, host := range DueCertificates(w.snap(), "ca", int64(date)) {
+		for _, host := range certplan.Due(w.snap(), "ca", int64(date)) {
 			orders++
 			w.must(state.StartOrders{Term: term, Hosts: []string{host}, Budget: state.OrderBudget{Directory: "ca"},
 				Date: int64(date)})
@@ -181,11 +182,11 @@ func TestCertificateWarnings(t *testing.T) {
 		{Name: "a", Ingress: &state.Ingress{Hosts: []string{"*.y.test", "y.test"}, TLS: state.TLSAuto}},
 		{Name: "b", Tags: []string{"traefik.http.routers.b.tls.certresolver=le",
 			"traefik.http.routers.b.tls.domains[0].main=*.x.test"}}}}}}
-	got := CertificateOptions{}.Warnings(w.snap(), job)
+	got := certplan.Options{}.Warnings(w.snap(), job)
 	if len(got) != 2 || !strings.Contains(got[0], "*.x.test gets no certificate: a wildcard needs a DNS provider") {
 		t.Errorf("without a provider: %q", got)
 	}
-	if got := (CertificateOptions{DNS: true}).Warnings(w.snap(), job); len(got) > 0 {
+	if got := (certplan.Options{DNS: true}).Warnings(w.snap(), job); len(got) > 0 {
 		t.Errorf("with a provider: %q", got)
 	}
 	cluster := state.ClusterHealth{Leader: "a", Servers: []state.ServerHealth{{Name: "a", Alive: true, Leader: true,
@@ -197,7 +198,7 @@ func TestCertificateWarnings(t *testing.T) {
 }
 
 func TestCertificateStaysInItsNamespace(t *testing.T) {
-	w, o := newWorld(t, Options{}), CertificateOptions{Resolvers: true, DNS: true}
+	w, o := newWorld(t, Options{}), certplan.Options{Resolvers: true, DNS: true}
 	table := &state.NetTable{Services: []state.NetService{certificateRoute("shop", "y.test", "*.x.test")}}
 	w.wantCertificates(o, table, 0, "*.x.test y.test")
 	table.Services = slices.Insert(table.Services, 0, certificateRoute("bank", "y.test", "*.x.test"))
@@ -221,7 +222,7 @@ func TestCertificateShares(t *testing.T) {
 		greedy := certificateRoute(namespace, "a.test", names...)
 		for _, s := range []state.NetService{greedy, certificateRoute("bank", "z.test")} {
 			table.Services = append(table.Services, s)
-			cmd, _ := CertificateOptions{Resolvers: true}.Wishes(w.snap(), table, 0)
+			cmd, _ := certplan.Options{Resolvers: true}.Wishes(w.snap(), table, 0)
 			if s.Namespace == "bank" && len(cmd.Wishes)+len(cmd.Forget) != 1 {
 				t.Errorf("%s: one new host changes %d certificates", namespace, len(cmd.Wishes)+len(cmd.Forget))
 			}
@@ -229,13 +230,13 @@ func TestCertificateShares(t *testing.T) {
 			w.must(cmd)
 		}
 
-		if due := DueCertificates(w.snap(), "ca", 0); len(due) != want+1 || !slices.Contains(due, "z.test") {
+		if due := certplan.Due(w.snap(), "ca", 0); len(due) != want+1 || !slices.Contains(due, "z.test") {
 			t.Errorf("%s: %d are due, want %d and bank's", namespace, len(due), want)
 		}
 		problems := Overview(w.snap(), state.ClusterHealth{Leader: "a"}, func(string) bool { return true }, 0).Problems
 		services := []state.Service{{Ingress: &state.Ingress{Hosts: []string{"new.test"}, TLS: state.TLSAuto}}}
 		added := &state.Job{Namespace: namespace, TaskGroups: []state.TaskGroup{{Services: services}}}
-		warnings := CertificateOptions{}.Warnings(w.snap(), added)
+		warnings := certplan.Options{}.Warnings(w.snap(), added)
 		if len(problems) != 1 || problems[0].Subject.Name != namespace || len(warnings) != 1 {
 			t.Errorf("%s: problems %+v, warnings %q", namespace, problems, warnings)
 		}

@@ -1,12 +1,19 @@
 package sched
 
-import "github.com/drover-io/drover/state"
+import (
+	"github.com/drover-io/drover/health"
+	"github.com/drover-io/drover/state"
+)
 
-// Overview is OverviewWith for a cluster that has no problems outside its state.
+func healthInput(snap *state.Snapshot, now int64) health.Input {
+	return health.Input{Snap: snap, Now: now, Scheduler: NewInspector(snap, now)}
+}
+
+// Overview returns the health of a cluster that has no problems outside its state.
 func Overview(
 	snap *state.Snapshot, cluster state.ClusterHealth, visible func(namespace string) bool, now int64,
 ) *state.Overview {
-	return OverviewWith(snap, cluster, visible, now, nil)
+	return healthInput(snap, now).Overview(cluster, visible, nil)
 }
 
 // DryRun calls Options.DryRun with the default options.

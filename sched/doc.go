@@ -2,7 +2,6 @@
 // the commands that move the cluster one step towards the desired state, and the time at which to run it again. The
 // package uses no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
 //
-//	NodeLoss        marks nodes as disconnected or down, subject to the eviction guard
 //	LaunchesExcept  starts the runs of periodic jobs that are due
 //	Conversions     turns directories into pool volumes
 //	AbortDrains     cancels the drains that have stopped a service for a volume that cannot leave
@@ -13,8 +12,9 @@
 //	EndDrains       completes the drains of empty nodes
 //	Garbage         removes rows that are no longer needed
 //
-// The leader runs the deciders in this order, each on the snapshot that results from the previous one's commands.
-// Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and OverviewWith are read-only.
+// The leader runs nodes.DecideLoss and then the deciders in this order, each on the snapshot that results from the
+// previous one's commands. Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and Inspector are
+// read-only.
 //
 // [Reconcile] lists its rules, and docs/internals/deployments.md explains its parts and how to add a reason to wait:
 //

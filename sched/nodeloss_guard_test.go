@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,14 +31,14 @@ func TestGuardLimitsEvictions(t *testing.T) {
 		}
 		var downs []int64
 		var wasHeld bool
-		evidence := map[string]Evidence{}
+		evidence := map[string]nodes.Evidence{}
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			w.now += int64(rapid.SampledFrom([]time.Duration{time.Second, 5 * time.Second, 40 * time.Second,
 				6 * time.Minute}).Draw(t, "wait"))
 			for range rapid.IntRange(0, 4).Draw(t, "changes") {
-				evidence[rapid.SampledFrom(names).Draw(t, "node")] = rapid.SampledFrom([]Evidence{
-					EvidenceFresh, EvidenceFresh, EvidenceSilent, EvidenceSilent, EvidenceAnswers, EvidenceRefused,
-					EvidenceNone,
+				evidence[rapid.SampledFrom(names).Draw(t, "node")] = rapid.SampledFrom([]nodes.Evidence{
+					nodes.EvidenceFresh, nodes.EvidenceFresh, nodes.EvidenceSilent, nodes.EvidenceSilent,
+					nodes.EvidenceAnswers, nodes.EvidenceRefused, nodes.EvidenceNone,
 				}).Draw(t, "evidence")
 			}
 			if rapid.IntRange(0, 20).Draw(t, "allow") == 0 {
@@ -51,27 +52,27 @@ func TestGuardLimitsEvictions(t *testing.T) {
 // stepNodeLoss runs NodeLoss once, and checks and applies the result. It returns the times at which nodes were marked
 // down, and whether the guard has held evictions since the pool last had no node to evict.
 func stepNodeLoss(
-	t *rapid.T, w *world, names []string, evidence map[string]Evidence, downs []int64, wasHeld bool,
+	t *rapid.T, w *world, names []string, evidence map[string]nodes.Evidence, downs []int64, wasHeld bool,
 ) ([]int64, bool) {
-	var obs []Observation
+	var obs []nodes.Observation
 	members, unreachable := 0, 0
 	for _, name := range names {
 		n := w.snap().Node(name)
-		if n.Status == state.NodeStatusDown && evidence[name] == EvidenceFresh {
+		if n.Status == state.NodeStatusDown && evidence[name] == nodes.EvidenceFresh {
 			w.rejoin(name)
 			n = w.snap().Node(name)
 		}
 		if n.Status != state.NodeStatusDown {
 			members++
-			if evidence[name] == EvidenceSilent {
+			if evidence[name] == nodes.EvidenceSilent {
 				unreachable++
 			}
 		}
-		if e := evidence[name]; e != EvidenceNone {
-			obs = append(obs, Observation{NodeID: name, Evidence: e, Since: w.now, Boot: n.Boot})
+		if e := evidence[name]; e != nodes.EvidenceNone {
+			obs = append(obs, nodes.Observation{NodeID: name, Evidence: e, Since: w.now, Boot: n.Boot})
 		}
 	}
-	cmds, next, wake := NodeLoss(w.snap(), obs, w.guard, w.now, Options{})
+	cmds, next, wake := nodes.DecideLoss(w.snap(), obs, w.guard, w.now, nodes.LossOptions{})
 	w.guard = next
 	if wake != 0 && wake <= w.now {
 		t.Fatalf("wake is %d, want a time after %d", wake, w.now)
@@ -87,8 +88,8 @@ func stepNodeLoss(
 		w.must(cmd)
 	}
 	quick := max(1, members*guardBurstPercent/100)
-	pools := next.View().Pools
-	holding := len(pools) > 0 && pools[0].State == GuardHolding
+	pools := next.View()
+	holding := len(pools) > 0 && pools[0].State == nodes.GuardHolding
 	hasSuspects := declared > 0 || (len(pools) > 0 && pools[0].Waiting > 0)
 	switch {
 	case holding && declared > 0:
@@ -124,10 +125,11 @@ func looksPartitioned(unreachable, members int) bool {
 }
 
 // checkEvidence fails if a node is marked down without sufficient evidence.
-func checkEvidence(t *rapid.T, w *world, name string, e Evidence) {
+func checkEvidence(t *rapid.T, w *world, name string, e nodes.Evidence) {
 	n := w.snap().Node(name)
 	overdue := n.Status == state.NodeStatusDisconnected && w.now-n.StatusUpdatedAt >= int64(5*time.Minute)
-	if e != EvidenceSilent && (!overdue || (e != EvidenceAnswers && e != EvidenceAccepts && e != EvidenceRefused)) {
+	disconnected := e == nodes.EvidenceAnswers || e == nodes.EvidenceAccepts || e == nodes.EvidenceRefused
+	if e != nodes.EvidenceSilent && (!overdue || !disconnected) {
 		t.Fatalf("%s was marked down after being %s for %s with evidence %q", name, n.Status,
 			time.Duration(w.now-n.StatusUpdatedAt), e)
 	}
@@ -142,9 +144,9 @@ func TestEvidenceOfEarlierBootIsIgnored(t *testing.T) {
 		boot uint64
 		want int
 	}{{1, 0}, {2, 1}, {3, 1}, {0, 1}} {
-		obs := []Observation{{NodeID: "a", Evidence: EvidenceSilent, Boot: c.boot},
-			{NodeID: "unknown", Evidence: EvidenceSilent}}
-		cmds, _, _ := NodeLoss(w.snap(), obs, Guard{}, w.now, Options{})
+		obs := []nodes.Observation{{NodeID: "a", Evidence: nodes.EvidenceSilent, Boot: c.boot},
+			{NodeID: "unknown", Evidence: nodes.EvidenceSilent}}
+		cmds, _, _ := nodes.DecideLoss(w.snap(), obs, nodes.Guard{}, w.now, nodes.LossOptions{})
 		if len(cmds) != c.want {
 			t.Errorf("boot %d: %d commands, want %d", c.boot, len(cmds), c.want)
 		}
@@ -162,8 +164,8 @@ func TestNodeWithoutEvidenceIsUnchanged(t *testing.T) {
 	for i := range 5 {
 		w.node(fmt.Sprint("n", i))
 	}
-	if cmds, next, wake := NodeLoss(w.snap(), nil, Guard{}, w.now, Options{}); len(cmds) != 0 || wake != 0 ||
-		len(next.View().Pools) != 0 {
+	cmds, next, wake := nodes.DecideLoss(w.snap(), nil, nodes.Guard{}, w.now, nodes.LossOptions{})
+	if len(cmds) != 0 || wake != 0 || len(next.View()) != 0 {
 		t.Errorf("got %v, %+v, wake %d", cmds, next.View(), wake)
 	}
 }
@@ -172,11 +174,11 @@ func TestNodeWithoutEvidenceIsUnchanged(t *testing.T) {
 // into a log entry.
 func TestMassNodeLossFitsIntoLog(t *testing.T) {
 	w := fleetWorld(t, 2500)
-	var obs []Observation
+	var obs []nodes.Observation
 	for n := range w.snap().Nodes() {
-		obs = append(obs, Observation{NodeID: n.ID, Evidence: EvidenceSilent})
+		obs = append(obs, nodes.Observation{NodeID: n.ID, Evidence: nodes.EvidenceSilent})
 	}
-	cmds, next, _ := NodeLoss(w.snap(), obs, Guard{}, w.now, Options{})
+	cmds, next, _ := nodes.DecideLoss(w.snap(), obs, nodes.Guard{}, w.now, nodes.LossOptions{})
 	if len(cmds) != 3 {
 		t.Fatalf("got %d commands, want 3", len(cmds))
 	}
@@ -188,7 +190,7 @@ func TestMassNodeLossFitsIntoLog(t *testing.T) {
 			t.Fatalf("%s is %s", n.ID, n.Status)
 		}
 	}
-	if p := next.View().Pools; len(p) != 1 || p[0].State != GuardHolding || p[0].Waiting != 2500 {
+	if p := next.View(); len(p) != 1 || p[0].State != nodes.GuardHolding || p[0].Waiting != 2500 {
 		t.Fatalf("unexpected guard state %+v", p)
 	}
 }
@@ -202,8 +204,8 @@ func TestGuardIgnoresRemovedNodes(t *testing.T) {
 			w.node(name)
 		}
 		lose := func(name string) string {
-			obs := []Observation{{NodeID: name, Evidence: EvidenceSilent, Since: w.now}}
-			cmds, next, _ := NodeLoss(w.snap(), obs, w.guard, w.now, Options{})
+			obs := []nodes.Observation{{NodeID: name, Evidence: nodes.EvidenceSilent, Since: w.now}}
+			cmds, next, _ := nodes.DecideLoss(w.snap(), obs, w.guard, w.now, nodes.LossOptions{})
 			w.guard = next
 			for _, cmd := range cmds {
 				w.must(cmd)

@@ -1,10 +1,6 @@
 package sched
 
-import (
-	"time"
-
-	"github.com/drover-io/drover/state"
-)
+import "github.com/drover-io/drover/state"
 
 // Algorithm selects how feasible nodes are ranked.
 type Algorithm string
@@ -17,20 +13,13 @@ const (
 
 // Options configures the deciders. Zero fields take their value from DefaultOptions.
 type Options struct {
-	Algorithm    Algorithm     // used if neither the node pool nor the cluster sets one
-	LostAfter    time.Duration // time after which a disconnected node is marked down
-	EvictionHold time.Duration // how long the guard holds evictions in a partitioned pool
-	PlanCopies   int           // maximum allocations per plan; an all_at_once group may exceed it
+	Algorithm  Algorithm // used if neither the node pool nor the cluster sets one
+	PlanCopies int       // maximum allocations per plan; an all_at_once group may exceed it
 }
 
 // DefaultOptions returns the default settings.
 func DefaultOptions() Options {
-	return Options{
-		Algorithm:    BinPack,
-		LostAfter:    5 * time.Minute,
-		EvictionHold: 15 * time.Minute,
-		PlanCopies:   2000,
-	}
+	return Options{Algorithm: BinPack, PlanCopies: 2000}
 }
 
 // orDefault returns o with defaults for its zero fields.
@@ -38,12 +27,6 @@ func (o Options) orDefault() Options {
 	d := DefaultOptions()
 	if o.Algorithm == "" {
 		o.Algorithm = d.Algorithm
-	}
-	if o.LostAfter <= 0 {
-		o.LostAfter = d.LostAfter
-	}
-	if o.EvictionHold <= 0 {
-		o.EvictionHold = d.EvictionHold
 	}
 	if o.PlanCopies <= 0 {
 		o.PlanCopies = d.PlanCopies

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/network/sites"
 	"github.com/drover-io/drover/state"
 )
@@ -158,7 +159,7 @@ func TestSitesCountDedicatedServers(t *testing.T) {
 		t.Error(diff)
 	}
 
-	topology := Topology(w.snap(), w.now)
+	topology := health.Topology(w.snap(), w.now)
 	if sites := topology.Nodes.Site; len(sites) != 4 || topology.Words[sites[1]] != "home" {
 		t.Errorf("got the sites %v of %q", sites, topology.Words)
 	}

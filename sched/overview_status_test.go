@@ -16,7 +16,7 @@ func TestStandings(t *testing.T) {
 		for _, p := range Overview(w.snap(), healthyServers(), allNamespaces, w.now).Problems {
 			unhealthy[p.Subject.ID] = unhealthy[p.Subject.ID] || p.Subject.Type == "job"
 		}
-		statusOf := Standings(w.snap(), w.now)
+		statusOf := healthInput(w.snap(), w.now).Standings()
 		for j := range w.snap().Jobs() {
 			got := statusOf(j)
 			if got != want[j.ID] {
@@ -58,7 +58,7 @@ func TestStandingOfAPeriodicJobFollowsItsLastRun(t *testing.T) {
 	}{{state.ClientFailed, state.StandingFailing}, {state.ClientComplete, state.StandingScheduled}} {
 		w.reportJob(w.nextNight(), night.status)
 
-		if got := Standings(w.snap(), w.now)(w.snap().Job("default", "web")); got != night.want {
+		if got := healthInput(w.snap(), w.now).Standings()(w.snap().Job("default", "web")); got != night.want {
 			t.Errorf("after a %s run: got %q, want %q", night.status, got, night.want)
 		}
 	}

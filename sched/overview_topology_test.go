@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,7 +23,7 @@ func TestTopology(t *testing.T) {
 	w.must(state.SetEligibility{NodeID: "n3", Eligibility: state.NodeIneligible, Time: w.now})
 	w.status("n2", state.NodeStatusDisconnected)
 
-	got := Topology(w.snap(), w.now)
+	got := health.Topology(w.snap(), w.now)
 	want := &state.Topology{
 		Index: w.snap().Index(), Words: []string{"running", "dc1", "default", "", "ready", "silent", "dc2", "big",
 			"disconnected", "ineligible"},
@@ -44,6 +45,6 @@ func TestTopology(t *testing.T) {
 func BenchmarkTopology(b *testing.B) {
 	w := busyFleet(b)
 	for b.Loop() {
-		Topology(w.snap(), w.now)
+		health.Topology(w.snap(), w.now)
 	}
 }

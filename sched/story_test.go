@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -306,18 +307,20 @@ func (s *story) nodeLoss(verb string, args []string) []string {
 		w.must(state.AllowEvictions{Time: w.now})
 		return nil
 	case "observe":
-		evidence := Evidence(args[len(args)-1])
+		evidence := nodes.Evidence(args[len(args)-1])
 		for _, node := range args[:len(args)-1] {
-			w.obs[node] = Observation{NodeID: node, Evidence: evidence, Since: w.now, Boot: w.snap().Node(node).Boot}
+			w.obs[node] = nodes.Observation{
+				NodeID: node, Evidence: evidence, Since: w.now, Boot: w.snap().Node(node).Boot,
+			}
 		}
 		return nil
 	}
 	var out []string
-	obs := make([]Observation, 0, len(w.obs))
+	obs := make([]nodes.Observation, 0, len(w.obs))
 	for _, name := range slices.Sorted(maps.Keys(w.obs)) {
 		obs = append(obs, w.obs[name])
 	}
-	cmds, next, wake := NodeLoss(w.snap(), obs, w.guard, w.now, Options{})
+	cmds, next, wake := nodes.DecideLoss(w.snap(), obs, w.guard, w.now, nodes.LossOptions{})
 	w.guard = next
 	for _, cmd := range cmds {
 		for _, c := range cmd.(state.SetNodeStatus).Changes {
@@ -325,7 +328,7 @@ func (s *story) nodeLoss(verb string, args []string) []string {
 		}
 		w.must(cmd)
 	}
-	for _, p := range w.guard.View().Pools {
+	for _, p := range w.guard.View() {
 		out = append(out, fmt.Sprintf("guard of pool %s: %s, %d of %d unreachable, %d waiting", p.Pool, p.State,
 			p.Silent,
 			p.Nodes, p.Waiting))

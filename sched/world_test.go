@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,10 +22,10 @@ type world struct {
 	term  uint64
 	now   int64
 	cur   Cursor
-	guard Guard
+	guard nodes.Guard
 	boots map[string]uint64
 	seqs  uint64
-	obs   map[string]Observation
+	obs   map[string]nodes.Observation
 
 	shrunk map[string]bool // nodes that may be overcommitted
 	broken map[string]bool // images that can no longer start
@@ -36,7 +37,7 @@ type world struct {
 func newWorld(t rapid.TB, opts Options) *world {
 	w := &world{
 		t: t, store: state.NewStore(), term: 1, now: int64(time.Hour), cur: NewCursor(opts),
-		boots: map[string]uint64{}, obs: map[string]Observation{}, shrunk: map[string]bool{},
+		boots: map[string]uint64{}, obs: map[string]nodes.Observation{}, shrunk: map[string]bool{},
 		broken: map[string]bool{},
 	}
 	w.must(state.InitCluster{ClusterID: "herd", Time: w.now})

@@ -2,6 +2,7 @@ package status
 
 import (
 	"slices"
+	"time"
 
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
@@ -117,4 +118,29 @@ func newer(a, b *state.Job) *state.Job {
 		return a
 	}
 	return b
+}
+
+// LaunchGrace is how late a periodic run may be.
+const LaunchGrace = time.Minute
+
+// AllowedDuration returns how long the run after last may make its job skip the schedule. last may be nil.
+func AllowedDuration(snap *state.Snapshot, last *state.Job) time.Duration {
+	if last == nil {
+		return 0
+	}
+	return 2 * time.Duration(FinishedAt(snap, last)-last.SubmitTime)
+}
+
+// ExcusesSkippedRuns reports whether the last finished run of a periodic job took so long that the next one may overrun
+// the schedule without being reported.
+func ExcusesSkippedRuns(snap *state.Snapshot, j, last *state.Job) bool {
+	schedule, err := j.Periodic.Schedule()
+	if err != nil || !j.Periodic.ProhibitOverlap {
+		return false
+	}
+
+	started := time.Unix(0, snap.Date(last.SubmitTime))
+	schedule.CountFrom(started.Unix())
+	next := schedule.Next(started)
+	return !next.IsZero() && AllowedDuration(snap, last)-LaunchGrace > next.Sub(started)
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,12 +30,12 @@ func (s *Server) addressChanged(ctx context.Context, t *term, n *state.Node) boo
 	if err == nil && pong.NodeID == n.ID && old.BootID != n.BootID {
 		s.recordDuplicate(n, "")
 	}
-	evidence := sched.EvidenceNone
+	evidence := nodes.EvidenceNone
 	if err != nil {
 		evidence = t.s.probeNodes(ctx, target)[n.ID]
 	}
-	if evidence == sched.EvidenceAccepts && s.needsCallback(old) { // see refusesInSite
-		evidence = sched.EvidenceRefused
+	if evidence == nodes.EvidenceAccepts && s.needsCallback(old) { // see refusesInSite
+		evidence = nodes.EvidenceRefused
 	}
 	if !hasMoved(old, n, pong, evidence) {
 		return false
@@ -46,13 +46,13 @@ func (s *Server) addressChanged(ctx context.Context, t *term, n *state.Node) boo
 
 // hasMoved decides whether a node has left its old address, given the ping response from that address or, if there was
 // none, the evidence from the servers' probes.
-func hasMoved(old, n *state.Node, pong *api.PingResponse, evidence sched.Evidence) bool {
+func hasMoved(old, n *state.Node, pong *api.PingResponse, evidence nodes.Evidence) bool {
 	switch {
 	case pong != nil:
 		return pong.NodeID != n.ID // another agent has the address now
-	case evidence == sched.EvidenceSilent:
+	case evidence == nodes.EvidenceSilent:
 		return true // a quorum of servers cannot reach the address
-	case evidence == sched.EvidenceRefused:
+	case evidence == nodes.EvidenceRefused:
 		// The host is up but its agent is not. It may still run this node's tasks while a copy of its data directory
 		// registers from elsewhere. An equal kernel boot ID proves that it is the same host at a new address.
 		return old.BootID != "" && old.BootID == n.BootID && n.Boot > old.Boot

@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/backup/backupleader"
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/pool/poolleader"
 )
@@ -143,7 +142,7 @@ func (s *Server) overview(
 	problems = append(problems, poolleader.NameConflicts(snap, s.orphans(snap), visible)...)
 	problems = append(problems, backupleader.Problems(snap, visible, s.Date())...)
 
-	out := sched.OverviewWith(snap, cluster, visible, now, problems)
+	out := healthInput(snap, now).Overview(cluster, visible, problems)
 	out.Warnings = append(out.Warnings, s.orphanWarning(snap, visible)...)
 	if t := s.term.Load(); t != nil {
 		out.Warnings = append(out.Warnings, t.pools.LossWarnings(snap, visible)...)

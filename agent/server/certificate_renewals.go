@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/ingress/certplan"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
 
@@ -28,7 +28,7 @@ func (t *term) followRenewalInfo(ctx context.Context) error {
 	}
 }
 
-// dueCertificates is like sched.DueCertificates, but follows the CA's renewal windows. It marks the certificates whose
+// dueCertificates is like certplan.Due, but follows the CA's renewal windows. It marks the certificates whose
 // window has come, so that a new leader also renews them.
 func (t *term) dueCertificates(ctx context.Context, directory string, date int64) ([]string, error) {
 	snap, postponed := t.s.store.Snapshot(), map[string]bool{}
@@ -46,7 +46,7 @@ func (t *term) dueCertificates(ctx context.Context, directory string, date int64
 		}
 	}
 
-	due := sched.DueCertificates(t.s.store.Snapshot(), directory, date)
+	due := certplan.Due(t.s.store.Snapshot(), directory, date)
 	return slices.DeleteFunc(due, func(host string) bool { return postponed[host] }), nil
 }
 

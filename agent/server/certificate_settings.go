@@ -13,14 +13,15 @@ import (
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/ingress/acme"
+	"github.com/drover-io/drover/ingress/certplan"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
 
 const maxCredentialBytes = 16 << 10
 
-func certificateOptions(cfg config.Ingress) sched.CertificateOptions {
-	o := sched.CertificateOptions{Resolvers: cfg.HasACME(), DNS: cfg.ACMEDNS.Provider != ""}
+func certificateOptions(cfg config.Ingress) certplan.Options {
+	o := certplan.Options{Resolvers: cfg.HasACME(), DNS: cfg.ACMEDNS.Provider != ""}
 	o.DNSDomains, o.Wildcards = cfg.ACMEDNS.Names()
 	return o
 }

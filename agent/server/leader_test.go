@@ -6,7 +6,7 @@ import (
 
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/testing/simtime"
-	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -67,15 +67,15 @@ func TestLevelsCommon(t *testing.T) {
 }
 
 func TestPoolGuardView(t *testing.T) {
-	hold := poolGuard(sched.PoolGuardView{Pool: "p", State: sched.GuardHolding, Silent: 5, Nodes: 12, NextAt: 7})
+	hold := poolGuard(nodes.PoolGuardView{Pool: "p", State: nodes.GuardHolding, Silent: 5, Nodes: 12, NextAt: 7})
 	if !hold.Holding || hold.Until != 7 || hold.Nodes != 12 || hold.Silent != 5 || hold.Reason == "" {
 		t.Errorf("holding is shown as %+v", hold)
 	}
-	slow := poolGuard(sched.PoolGuardView{Pool: "p", State: sched.GuardSlow, Waiting: 3})
+	slow := poolGuard(nodes.PoolGuardView{Pool: "p", State: nodes.GuardSlow, Waiting: 3})
 	if slow.Holding || slow.Reason == "" {
 		t.Errorf("the slow rate is shown as %+v", slow)
 	}
-	if free := poolGuard(sched.PoolGuardView{Pool: "p", State: sched.GuardFree}); free.Holding || free.Reason != "" {
+	if free := poolGuard(nodes.PoolGuardView{Pool: "p", State: nodes.GuardFree}); free.Holding || free.Reason != "" {
 		t.Errorf("an inactive guard is shown as %+v", free)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -168,7 +168,7 @@ func (s *Server) evictionsView() api.EvictionsView {
 	if t == nil {
 		return view
 	}
-	for _, p := range t.detector.GuardView().Pools {
+	for _, p := range t.detector.GuardView() {
 		p.NextAt = snap.Date(p.NextAt)
 		view.Pools = append(view.Pools, poolGuard(p))
 	}
@@ -176,14 +176,14 @@ func (s *Server) evictionsView() api.EvictionsView {
 }
 
 // poolGuard converts the guard's state for one node pool to its API form.
-func poolGuard(p sched.PoolGuardView) api.PoolGuard {
-	g := api.PoolGuard{NodePool: p.Pool, Nodes: p.Nodes, Silent: p.Silent, Holding: p.State == sched.GuardHolding,
+func poolGuard(p nodes.PoolGuardView) api.PoolGuard {
+	g := api.PoolGuard{NodePool: p.Pool, Nodes: p.Nodes, Silent: p.Silent, Holding: p.State == nodes.GuardHolding,
 		Until: p.NextAt}
 	switch p.State {
-	case sched.GuardHolding:
+	case nodes.GuardHolding:
 		g.Reason = fmt.Sprintf("%d of %d nodes are unreachable, which looks like a network failure; rescheduling is "+
 			"paused until a node returns or you run `drover operator evictions allow`", p.Silent, p.Nodes)
-	case sched.GuardSlow:
+	case nodes.GuardSlow:
 		g.Reason = fmt.Sprintf("nodes are being marked down one at a time; %d waiting", p.Waiting)
 	}
 	return g

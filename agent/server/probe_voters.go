@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/nodes/liveness"
-	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state/site"
 )
 
@@ -17,7 +17,7 @@ import (
 // node counts as unreachable only if a quorum of voters cannot reach it.
 func (s *Server) probeFromVoters(
 	ctx context.Context, targets []api.ProbeTarget, timeout time.Duration,
-) map[string]sched.Evidence {
+) map[string]nodes.Evidence {
 	allowance := s.probeAllowance(targets)
 	timeout += allowance
 	limit := liveness.MaxProbeDuration(len(targets)) + liveness.ProbeTimeout + allowance
@@ -25,7 +25,7 @@ func (s *Server) probeFromVoters(
 		limit += site.PingRequestTimeout / 2 // pings between sites wait longer
 	}
 
-	out := make(map[string]sched.Evidence, len(targets))
+	out := make(map[string]nodes.Evidence, len(targets))
 	votes := map[string]int{} // by node ID, the number of voters that cannot reach it
 	voters := s.voters()
 	var mu sync.Mutex
@@ -36,7 +36,7 @@ func (s *Server) probeFromVoters(
 			switch {
 			case r.Outcome == api.ProbeSilent:
 				votes[r.NodeID]++
-			case local || out[r.NodeID] == sched.EvidenceNone:
+			case local || out[r.NodeID] == nodes.EvidenceNone:
 				out[r.NodeID] = evidenceOf(r.Outcome)
 			}
 		}
@@ -67,7 +67,7 @@ func (s *Server) probeFromVoters(
 	_ = g.Wait() // always nil
 	for _, t := range targets {
 		if votes[t.NodeID] > len(voters)/2 {
-			out[t.NodeID] = sched.EvidenceSilent
+			out[t.NodeID] = nodes.EvidenceSilent
 		}
 	}
 	return out
@@ -76,19 +76,19 @@ func (s *Server) probeFromVoters(
 // serverUnreachable reports whether a quorum of voters cannot reach a server's host.
 func (s *Server) serverUnreachable(ctx context.Context, id string) bool {
 	target := api.ProbeTarget{NodeID: id, PeerAddr: s.voters()[id]}
-	return s.probeFromVoters(ctx, []api.ProbeTarget{target}, leaderProbeTimeout)[id] == sched.EvidenceSilent
+	return s.probeFromVoters(ctx, []api.ProbeTarget{target}, leaderProbeTimeout)[id] == nodes.EvidenceSilent
 }
 
-func evidenceOf(outcome string) sched.Evidence {
+func evidenceOf(outcome string) nodes.Evidence {
 	switch outcome {
 	case api.ProbeAnswers:
-		return sched.EvidenceAnswers
+		return nodes.EvidenceAnswers
 	case api.ProbeAccepts:
-		return sched.EvidenceAccepts
+		return nodes.EvidenceAccepts
 	case api.ProbeRefused:
-		return sched.EvidenceRefused
+		return nodes.EvidenceRefused
 	}
-	return sched.EvidenceNone
+	return nodes.EvidenceNone
 }
 
 // voters returns the peer addresses of the voters by node ID.
@@ -130,7 +130,7 @@ func (s *Server) gossipPing(t api.ProbeTarget) bool {
 }
 
 // probeNodes calls probeFromVoters with the default timeout.
-func (s *Server) probeNodes(ctx context.Context, targets []api.ProbeTarget) map[string]sched.Evidence {
+func (s *Server) probeNodes(ctx context.Context, targets []api.ProbeTarget) map[string]nodes.Evidence {
 	return s.probeFromVoters(ctx, targets, liveness.ProbeTimeout)
 }
 

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/apiserver"
+	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/images/imageleader"
 	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
@@ -57,14 +59,14 @@ func (t *term) schedule(ctx context.Context) error {
 // scheduler holds the state that the scheduling loop keeps between passes.
 type scheduler struct {
 	*term
-	opts           sched.Options
+	loss           nodes.LossOptions
 	cursor         sched.Cursor
 	launcher       launcher
 	builds         imageleader.BuildChecks
 	execJobs       execJobs
 	variables      sched.VariableCursor
 	pods           sched.PodCursor
-	guard          sched.Guard
+	guard          nodes.Guard
 	mayLaunch      bool          // this pass holds launchMu
 	nextGC         int64         // cluster time of the next garbage scan
 	rejectedPasses int           // consecutive passes whose plans the plan verifier rejected entirely
@@ -81,7 +83,9 @@ type scheduler struct {
 func newScheduler(t *term) *scheduler {
 	opts := t.s.schedOptions()
 	opts.Algorithm = sched.Algorithm(t.algorithm)
-	return &scheduler{term: t, opts: opts, cursor: sched.NewCursor(opts),
+	c := t.s.cfg.Server
+	loss := nodes.LossOptions{LostAfter: c.LostAfter, EvictionHold: c.EvictionHold}
+	return &scheduler{term: t, loss: loss, cursor: sched.NewCursor(opts),
 		launcher: launcher{share: capped.JobShare()},
 		backoff:  pause.Backoff{Initial: minRejectBackoff, Max: maxRejectBackoff}}
 }
@@ -253,7 +257,7 @@ func (sc *scheduler) nodeLoss(snap *state.Snapshot, now int64) (cmds []state.Com
 	if inputs == sc.lastLossInputs && !due {
 		return nil, sc.lossWake
 	}
-	cmds, guard, wake := sched.NodeLoss(snap, sc.detector.Observations(), sc.guard, now, sc.opts)
+	cmds, guard, wake := nodes.DecideLoss(snap, sc.detector.Observations(), sc.guard, now, sc.loss)
 	sc.guard = guard
 	sc.lossWake = wake
 	sc.lastLossInputs = inputs
@@ -324,8 +328,7 @@ func (t *term) recordPlan(r state.PlanResult) {
 
 // schedOptions returns the scheduler options from this server's configuration.
 func (s *Server) schedOptions() sched.Options {
-	c := s.cfg.Server
-	return sched.Options{Algorithm: sched.Algorithm(c.Algorithm), LostAfter: c.LostAfter, EvictionHold: c.EvictionHold}
+	return sched.Options{Algorithm: sched.Algorithm(s.cfg.Server.Algorithm)}
 }
 
 // Decider returns the scheduler's read-only queries, configured with this server's options.
@@ -333,12 +336,20 @@ func (s *Server) Decider() apiserver.Decider {
 	opts := s.schedOptions()
 	return apiserver.Decider{
 		Plan: opts.DryRun, Explain: sched.Explain, ExplainAlloc: opts.ExplainAlloc, ExplainNode: sched.ExplainNode,
-		Warnings: s.jobWarnings, Caveats: sched.Caveats, Overview: s.overview, Standings: sched.Standings,
+		Warnings: s.jobWarnings, Caveats: sched.Caveats, Overview: s.overview, Standings: standings,
 		Garbage: sched.GarbageNow, Guard: s.evictionsView,
 		PlacePoolVolume: sched.PlacePoolVolume, LiveVolume: s.liveVolume, Orphans: s.orphans,
 		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll, Forecast: opts.Forecast, ExplainTo: sched.ExplainTo,
 		DeletedVolumes: s.deletedVolumes,
 
-		Topology: sched.Topology, Room: sched.Room, PlanDrain: opts.PlanDrain, PlanRebalance: opts.PlanRebalance,
+		Topology: health.Topology, Room: sched.Room, PlanDrain: opts.PlanDrain, PlanRebalance: opts.PlanRebalance,
 	}
+}
+
+func healthInput(snap *state.Snapshot, now int64) health.Input {
+	return health.Input{Snap: snap, Now: now, Scheduler: sched.NewInspector(snap, now)}
+}
+
+func standings(snap *state.Snapshot, now int64) func(*state.Job) state.Standing {
+	return healthInput(snap, now).Standings()
 }

@@ -34,7 +34,8 @@ func (o Options) UsesDNS(name string) bool {
 		slices.ContainsFunc(o.DNSDomains, func(domain string) bool { return strings.HasSuffix("."+name, "."+domain) }))
 }
 
-// Wishes implements sched.CertificateOptions.Wishes.
+// Wishes returns the command that updates the set of hosts that need certificates to match the routes in table. It
+// includes wildcards, and omits the hosts that they cover. left is the number of hosts omitted because of a limit.
 func (o Options) Wishes(
 	snap *state.Snapshot, table *state.NetTable, date int64,
 ) (cmd state.WantCertificates, left int) {
@@ -290,7 +291,10 @@ func jobCertificateNames(job *state.Job) (names, exact []string) {
 	return slices.Compact(names), exact
 }
 
-// Due implements sched.DueCertificates.
+// Due returns the hosts whose certificates should be ordered now. The namespaces with the fewest recent orders come
+// first, so that one cannot use up the cluster's limit; then renewals, then the hosts with the fewest failures. A
+// certificate from a CA other than directory is replaced, because users often start with a staging CA that browsers do
+// not trust.
 func Due(snap *state.Snapshot, directory string, date int64) (hosts []string) {
 	var due []*state.Certificate
 	recent := map[string]int{}

@@ -8,7 +8,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ChooseRelays implements sched.Relays.
+// ChooseRelays returns the relays that the cluster should have. settled means that the nodes have had time to probe the
+// paths through the current ones.
 //
 // Both sites must use the same relay, and a node whose agent is down cannot follow a change. A relay is therefore
 // replaced only when it stops working or loses its approval.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,23 +22,23 @@ const (
 )
 
 // FailureDetector tracks which nodes are alive while its server is the leader. It checks leases and has every voter
-// probe the nodes whose lease is overdue. It only observes; sched.NodeLoss acts on the observations.
+// probe the nodes whose lease is overdue. It only observes; nodes.DecideLoss acts on the observations.
 type FailureDetector struct {
 	cfg DetectorConfig
 
 	mu      sync.Mutex
 	nodes   map[string]nodeLiveness
-	guard   sched.Guard
+	guard   nodes.Guard
 	changed chan struct{} // closed and replaced when an observation changes
 	trigger chan struct{} // requests an early check
 }
 
 // nodeLiveness holds the evidence about one node.
 type nodeLiveness struct {
-	evidence  sched.Evidence
+	evidence  nodes.Evidence
 	since     int64 // cluster time at which the evidence was established
 	boot      uint64
-	candidate sched.Evidence // result of the latest rounds, not yet confirmed
+	candidate nodes.Evidence // result of the latest rounds, not yet confirmed
 	rounds    int
 }
 
@@ -52,7 +52,7 @@ type DetectorConfig struct {
 	// Dead returns the IDs of the nodes that gossip considers dead.
 	Dead func() map[string]bool
 	// Probe probes the targets from every voter and returns the evidence by node ID.
-	Probe func(context.Context, []api.ProbeTarget) map[string]sched.Evidence
+	Probe func(context.Context, []api.ProbeTarget) map[string]nodes.Evidence
 	// LeaseOnly disables Dead and Probe, so that expired leases are the only evidence.
 	LeaseOnly bool
 	// FormerLeader is the node ID of the previous term's leader.
@@ -77,27 +77,27 @@ func (d *FailureDetector) Changed() <-chan struct{} {
 }
 
 // Observations returns the current evidence for every node that has any.
-func (d *FailureDetector) Observations() []sched.Observation {
+func (d *FailureDetector) Observations() []nodes.Observation {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	out := make([]sched.Observation, 0, len(d.nodes))
+	out := make([]nodes.Observation, 0, len(d.nodes))
 	for n := range d.cfg.Snapshot().Nodes() {
-		if s, ok := d.nodes[n.ID]; ok && s.evidence != sched.EvidenceNone {
-			out = append(out, sched.Observation{NodeID: n.ID, Evidence: s.evidence, Since: s.since, Boot: s.boot})
+		if s, ok := d.nodes[n.ID]; ok && s.evidence != nodes.EvidenceNone {
+			out = append(out, nodes.Observation{NodeID: n.ID, Evidence: s.evidence, Since: s.since, Boot: s.boot})
 		}
 	}
 	return out
 }
 
 // SetGuard stores the latest state of the eviction guard for GuardView.
-func (d *FailureDetector) SetGuard(g sched.Guard) {
+func (d *FailureDetector) SetGuard(g nodes.Guard) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.guard = g
 }
 
 // GuardView returns the state of the eviction guard as last stored by SetGuard.
-func (d *FailureDetector) GuardView() sched.GuardView {
+func (d *FailureDetector) GuardView() []nodes.PoolGuardView {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.guard.View()
@@ -157,7 +157,7 @@ func (d *FailureDetector) round(ctx context.Context) (probed bool) {
 		findings, late = append(findings, d.probe(ctx, snap, suspects, late, now)...), nil
 	}
 	for _, t := range late {
-		findings = append(findings, finding{snap.Node(t.NodeID), sched.EvidenceFresh, requiredRounds})
+		findings = append(findings, finding{snap.Node(t.NodeID), nodes.EvidenceFresh, requiredRounds})
 	}
 	d.record(findings...)
 	return len(suspects) > 0
@@ -172,21 +172,21 @@ func (d *FailureDetector) probe(
 	results := d.cfg.Probe(ctx, slices.Concat(suspects, late))
 	for id := range results {
 		if d.cfg.Leases.Age(id, start) < 0 { // renewed its lease during the probe
-			results[id] = sched.EvidenceFresh
+			results[id] = nodes.EvidenceFresh
 		}
 	}
 
-	isSilent := func(t api.ProbeTarget) bool { return results[t.NodeID] == sched.EvidenceSilent }
+	isSilent := func(t api.ProbeTarget) bool { return results[t.NodeID] == nodes.EvidenceSilent }
 	if !slices.ContainsFunc(suspects, isSilent) {
 		for _, t := range late {
-			results[t.NodeID] = sched.EvidenceFresh
+			results[t.NodeID] = nodes.EvidenceFresh
 		}
 	}
 
 	overdue := OverduePeriods * LeasePeriod(snap.NodeCount())
 	for id, evidence := range results {
-		if evidence != sched.EvidenceSilent && d.cfg.Leases.Age(id, time.Now()) < overdue {
-			evidence = sched.EvidenceFresh // gossip was wrong, or the node is only late
+		if evidence != nodes.EvidenceSilent && d.cfg.Leases.Age(id, time.Now()) < overdue {
+			evidence = nodes.EvidenceFresh // gossip was wrong, or the node is only late
 		}
 		findings = append(findings, finding{snap.Node(id), evidence, 1})
 	}
@@ -205,14 +205,14 @@ func (d *FailureDetector) earlyRound(
 	}
 
 	results := d.cfg.Probe(ctx, late)
-	if results[d.cfg.FormerLeader] != sched.EvidenceSilent {
+	if results[d.cfg.FormerLeader] != nodes.EvidenceSilent {
 		return true
 	}
 
 	var findings []finding
 	for id, evidence := range results {
-		if evidence != sched.EvidenceSilent || d.cfg.Leases.Age(id, time.Now()) < time.Since(now) {
-			evidence = sched.EvidenceNone
+		if evidence != nodes.EvidenceSilent || d.cfg.Leases.Age(id, time.Now()) < time.Since(now) {
+			evidence = nodes.EvidenceNone
 		}
 		findings = append(findings, finding{snap.Node(id), evidence, 1})
 	}
@@ -232,10 +232,10 @@ func (d *FailureDetector) classify(
 		switch {
 		case snap.IsFormerMember(n.ID): // it may have survived, and keeps its allocations
 		case age < 3*period/2 && !isDead:
-			findings = append(findings, finding{n, sched.EvidenceFresh, requiredRounds})
+			findings = append(findings, finding{n, nodes.EvidenceFresh, requiredRounds})
 		case n.Status == state.NodeStatusDown && (age >= OverduePeriods*period || isDead):
 			// already down; returns by registering
-			findings = append(findings, finding{n, sched.EvidenceNone, requiredRounds})
+			findings = append(findings, finding{n, nodes.EvidenceNone, requiredRounds})
 		case age < OverduePeriods*period && !isDead:
 			late = append(late, target)
 		default:
@@ -251,7 +251,7 @@ func (d *FailureDetector) classify(
 func byLease(snap *state.Snapshot, overdue []api.ProbeTarget) []finding {
 	findings := make([]finding, len(overdue))
 	for i, t := range overdue {
-		findings[i] = finding{snap.Node(t.NodeID), sched.EvidenceAccepts, requiredRounds}
+		findings[i] = finding{snap.Node(t.NodeID), nodes.EvidenceAccepts, requiredRounds}
 	}
 	return findings
 }
@@ -259,7 +259,7 @@ func byLease(snap *state.Snapshot, overdue []api.ProbeTarget) []finding {
 // finding is the result of one round for one node. A fresh lease has the weight of requiredRounds.
 type finding struct {
 	node     *state.Node
-	evidence sched.Evidence
+	evidence nodes.Evidence
 	weight   int
 }
 

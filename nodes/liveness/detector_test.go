@@ -7,7 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simtime"
-	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/nodes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,12 +17,12 @@ func TestEvidence(t *testing.T) {
 	cluster := newTestCluster(t)
 	cluster.register(firstNode, 1)
 	detector := cluster.newDetector(nil)
-	record := func(e sched.Evidence, weight int) {
+	record := func(e nodes.Evidence, weight int) {
 		detector.record(finding{cluster.store.Snapshot().Node(firstNode), e, weight})
 	}
-	check := func(name string, want sched.Evidence) {
+	check := func(name string, want nodes.Evidence) {
 		t.Helper()
-		got := sched.EvidenceNone
+		got := nodes.EvidenceNone
 		for _, o := range detector.Observations() {
 			got = o.Evidence
 		}
@@ -31,25 +31,25 @@ func TestEvidence(t *testing.T) {
 		}
 	}
 	changed := detector.Changed()
-	record(sched.EvidenceSilent, 1)
-	check("unreachable once", sched.EvidenceNone)
-	record(sched.EvidenceSilent, 1)
-	check("unreachable twice", sched.EvidenceSilent)
+	record(nodes.EvidenceSilent, 1)
+	check("unreachable once", nodes.EvidenceNone)
+	record(nodes.EvidenceSilent, 1)
+	check("unreachable twice", nodes.EvidenceSilent)
 	select {
 	case <-changed:
 	default:
 		t.Error("the change was not signaled")
 	}
-	record(sched.EvidenceRefused, 1)
-	check("refused once", sched.EvidenceSilent)
-	record(sched.EvidenceSilent, 1)
-	record(sched.EvidenceRefused, 1)
-	check("refused again, but not in a row", sched.EvidenceSilent)
+	record(nodes.EvidenceRefused, 1)
+	check("refused once", nodes.EvidenceSilent)
+	record(nodes.EvidenceSilent, 1)
+	record(nodes.EvidenceRefused, 1)
+	check("refused again, but not in a row", nodes.EvidenceSilent)
 	cluster.register(firstNode, 2)
-	record(sched.EvidenceAnswers, 1)
-	check("after an agent restart", sched.EvidenceNone)
-	record(sched.EvidenceFresh, requiredRounds)
-	check("a fresh lease", sched.EvidenceFresh)
+	record(nodes.EvidenceAnswers, 1)
+	check("after an agent restart", nodes.EvidenceNone)
+	record(nodes.EvidenceFresh, requiredRounds)
+	check("a fresh lease", nodes.EvidenceFresh)
 }
 
 // The leases of nodes that are partitioned at the same moment expire one by one. Late nodes are probed together with
@@ -80,7 +80,7 @@ func TestPartitionIsRecordedAtomically(t *testing.T) {
 	for range requiredRounds {
 		findings = nil
 		for _, id := range ids {
-			findings = append(findings, finding{snap.Node(id), sched.EvidenceSilent, 1})
+			findings = append(findings, finding{snap.Node(id), nodes.EvidenceSilent, 1})
 		}
 		detector.record(findings...)
 	}
@@ -91,7 +91,7 @@ func TestPartitionIsRecordedAtomically(t *testing.T) {
 	}
 	unreachable := 0
 	for _, o := range detector.Observations() {
-		if o.Evidence == sched.EvidenceSilent {
+		if o.Evidence == nodes.EvidenceSilent {
 			unreachable++
 		}
 	}
@@ -103,13 +103,13 @@ func TestPartitionIsRecordedAtomically(t *testing.T) {
 func TestSilenceBeforeLeaseIsOverdue(t *testing.T) {
 	const otherNode = "bbbbbbbb-0000-4000-8000-000000000000"
 	for name, c := range map[string]struct {
-		overdueNode sched.Evidence
+		overdueNode nodes.Evidence
 		dead        bool
-		want        sched.Evidence
+		want        nodes.Evidence
 	}{
-		"another agent is stopped":       {sched.EvidenceRefused, false, sched.EvidenceFresh},
-		"gossip still considers it dead": {sched.EvidenceRefused, true, sched.EvidenceFresh},
-		"cut off with another":           {sched.EvidenceSilent, false, sched.EvidenceSilent},
+		"another agent is stopped":       {nodes.EvidenceRefused, false, nodes.EvidenceFresh},
+		"gossip still considers it dead": {nodes.EvidenceRefused, true, nodes.EvidenceFresh},
+		"cut off with another":           {nodes.EvidenceSilent, false, nodes.EvidenceSilent},
 	} {
 		simtime.Test(t, func(t *testing.T) {
 			cluster := newTestCluster(t)
@@ -118,8 +118,8 @@ func TestSilenceBeforeLeaseIsOverdue(t *testing.T) {
 			d := cluster.newDetector(NewLeases(time.Now().Add(-time.Minute)))
 			d.cfg.Leases.Renew(firstNode, 1, time.Now().Add(-2*time.Second))
 			d.cfg.Dead = func() map[string]bool { return map[string]bool{firstNode: c.dead} }
-			d.cfg.Probe = func(context.Context, []api.ProbeTarget) map[string]sched.Evidence {
-				return map[string]sched.Evidence{firstNode: sched.EvidenceSilent, otherNode: c.overdueNode}
+			d.cfg.Probe = func(context.Context, []api.ProbeTarget) map[string]nodes.Evidence {
+				return map[string]nodes.Evidence{firstNode: nodes.EvidenceSilent, otherNode: c.overdueNode}
 			}
 
 			for range requiredRounds {
@@ -133,11 +133,11 @@ func TestSilenceBeforeLeaseIsOverdue(t *testing.T) {
 }
 
 func TestFormerLeaderIsProbedEarly(t *testing.T) {
-	const silent, refused = sched.EvidenceSilent, sched.EvidenceRefused
+	const silent, refused = nodes.EvidenceSilent, nodes.EvidenceRefused
 	const otherNode = "bbbbbbbb-0000-4000-8000-000000000000"
 	for name, c := range map[string]struct {
 		termAge       time.Duration
-		leader, other sched.Evidence
+		leader, other nodes.Evidence
 		want          int
 	}{
 		"not late yet":             {time.Second, silent, silent, 0},
@@ -151,11 +151,11 @@ func TestFormerLeaderIsProbedEarly(t *testing.T) {
 			cluster.register(otherNode, 1)
 			d := cluster.newDetector(NewLeases(time.Now().Add(-c.termAge)))
 			d.cfg.FormerLeader = firstNode
-			d.cfg.Probe = func(_ context.Context, targets []api.ProbeTarget) map[string]sched.Evidence {
+			d.cfg.Probe = func(_ context.Context, targets []api.ProbeTarget) map[string]nodes.Evidence {
 				if len(targets) != 2 {
 					t.Errorf("%s: probed %v, want both late nodes", name, targets)
 				}
-				return map[string]sched.Evidence{firstNode: c.leader, otherNode: c.other}
+				return map[string]nodes.Evidence{firstNode: c.leader, otherNode: c.other}
 			}
 
 			for range requiredRounds {

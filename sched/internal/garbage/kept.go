@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/condition"
@@ -94,7 +93,7 @@ func (c *collector) affectsHealth(parent, last *state.Job) bool {
 		}
 	}
 	return c.hasFailed(last) || status.Interruption(c.snap, last) != "" ||
-		health.ExcusesSkippedRuns(c.snap, parent, last)
+		status.ExcusesSkippedRuns(c.snap, parent, last)
 }
 
 func (c *collector) hasFailed(j *state.Job) bool {

@@ -3,6 +3,7 @@ package histories
 import (
 	"slices"
 
+	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/verdict"
@@ -22,7 +23,8 @@ func (w *world) problems() []state.Problem {
 	}
 
 	cluster := state.ClusterHealth{Leader: "leader", Voters: 1}
-	overview := sched.OverviewWith(w.snap, cluster, func(string) bool { return true }, at, nil)
+	in := health.Input{Snap: w.snap, Now: at, Scheduler: sched.NewInspector(w.snap, at)}
+	overview := in.Overview(cluster, func(string) bool { return true }, nil)
 	return slices.DeleteFunc(overview.Problems, func(p state.Problem) bool {
 		isService := p.Subject.Type == "service"
 		return p.Subject.ID != subject && !isService

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/health"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -571,7 +572,8 @@ func (w *world) contains(got string, want ...string) {
 // health returns the problems and warnings about volumes.
 func (w *world) health() (text string) {
 	cluster := state.ClusterHealth{Leader: "leader"}
-	o := sched.OverviewWith(w.snap(), cluster, func(string) bool { return true }, w.now, nil)
+	in := health.Input{Snap: w.snap(), Now: w.now, Scheduler: sched.NewInspector(w.snap(), w.now)}
+	o := in.Overview(cluster, func(string) bool { return true }, nil)
 	for _, p := range slices.Concat(o.Problems, o.Warnings) {
 		if p.Kind == state.ProblemVolume {
 			text += p.Subject.Name + ": " + p.What + ": " + p.Why + "\n"
