@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// RightsCache is a cache of the compiled rights of tokens. It is invalidated when a policy, role or token changes.
+// RightsCache holds the compiled rights of tokens. It is invalidated when a policy, role or token changes.
 type RightsCache struct {
 	mu     sync.Mutex
 	index  uint64 // ACL index that the cached rights were compiled at

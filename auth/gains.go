@@ -9,10 +9,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file describes what an ACL policy allows in Drover that the same rules do not allow in Nomad.
-// TestImportedPolicies in e2e/peers compares these descriptions with a real Nomad.
-
-// GainsOverNomad returns what a policy with Nomad's semantics allows only in Drover, as one clause for each kind of rule.
+// GainsOverNomad returns what a policy with Nomad's semantics allows only in Drover, as one clause for each kind of
+// rule. TestImportedPolicies in e2e/peers compares these clauses with a real Nomad.
 func GainsOverNomad(p *state.ACLPolicy) []string {
 	return slices.Concat(clusterGains(p, state.AccessWrite), clusterGains(p, state.AccessRead), namespaceGains(p))
 }

@@ -35,7 +35,7 @@ func TestTaskFilesFollowNoLinks(t *testing.T) {
 				chownDownloaded(dir, "alloc/data", 7, 7))
 		},
 		"socket": func(dir string) error {
-			socket, err := NewTaskAPIListener().Open(dir, rel, "web", "default")
+			socket, err := newTaskAPIListener().Open(dir, rel, "web", "default")
 			socket.Close()
 			return err
 		},

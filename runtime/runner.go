@@ -187,7 +187,7 @@ type Runner struct {
 
 	shuttingDown atomic.Bool // see Shutdown
 
-	taskAPI   *TaskAPIListener // nil without Config.TaskAPI
+	taskAPI   *taskAPIListener // nil without Config.TaskAPI
 	leases    *leaseHolder
 	pins      corePins
 	commands  limiter // user commands that are running inside tasks
@@ -221,7 +221,7 @@ func Open(cfg Config) (*Runner, error) {
 		r.values = r.node
 	}
 	if cfg.TaskAPI {
-		r.taskAPI = NewTaskAPIListener()
+		r.taskAPI = newTaskAPIListener()
 	}
 	if err := os.MkdirAll(r.allocsDir(), 0o711); err != nil {
 		return nil, fmt.Errorf("open runner: %w", err)

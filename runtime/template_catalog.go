@@ -10,7 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// templateCatalog is the service table as one template sees it.
+// templateCatalog answers a template's queries for services and nodes from the node's copy of the service table. Its
+// methods are pure, and list only the services of one namespace.
 type templateCatalog struct {
 	Table     *state.NetTable
 	Namespace string

@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"unicode"
+
+	"github.com/drover-io/drover/internal/sizeof"
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // VersionTag is a user-defined name for a job version. Tagged versions are not pruned. From level 3 on.
@@ -118,4 +122,30 @@ func (t *tx) setVersionTag(j, version *Job, tag *VersionTag) {
 	versionRows(t.next).put(t, &v)
 	same := *j
 	t.putJob(&same)
+}
+
+// JobBytes estimates the memory of a namespace's jobs. It reads all their versions and sources.
+func (s *Snapshot) JobBytes(namespace string) (n int) {
+	for j := range s.JobsByPrefix(namespace, "") {
+		for _, v := range s.JobVersions(namespace, j.ID) {
+			n += sizeof.Value(v) + sizeof.Value(s.Submission(namespace, v.ID, v.Version))
+		}
+	}
+	return n
+}
+
+// acceptRollback returns the job old after spec was submitted. Once a user has submitted what a finished rollback has
+// restored, the job runs what was last asked for, and no longer counts as AutoReverted. From level 7 on.
+func (t *tx) acceptRollback(old, spec *Job) *Job {
+	if t.next.Level() < feature.AcceptRollback || !old.AutoReverted() || !old.SpecEqual(spec) {
+		return old
+	}
+	if old.Rollout != nil && old.Rollout.Status != RolloutSuccessful {
+		return old
+	}
+
+	j := *old
+	j.Cause = cause.Other
+	t.putJob(&j)
+	return &j
 }

@@ -1,13 +1,10 @@
 package state
 
-// This file names node attributes that agents report. The state machine stores them, and reads only
-// MissingHostVolume.
-
 // Attributes of the Consul-compatible catalog.
 const (
 	// AttrCatalogProblem explains why a port of the catalog is closed, although the catalog is enabled.
 	AttrCatalogProblem = "unique.consul.catalog.problem"
-	// AttrCatalogFault is set in addition to CatalogProblem if the port should be open.
+	// AttrCatalogFault is set in addition to AttrCatalogProblem if the port should be open.
 	AttrCatalogFault = "unique.consul.catalog.fault"
 	// AttrCatalogUsed is set once the agent has served the catalog's HTTP API to a client.
 	AttrCatalogUsed = "unique.consul.catalog.used"
@@ -15,20 +12,21 @@ const (
 	AttrCatalogPorts = "unique.consul.catalog.ports"
 )
 
-// AttrPrepares is set if the agent prepares allocations before they are placed, see state.Preparation.
+// AttrPrepares is set if the agent prepares allocations before they are placed, see Preparation.
 const AttrPrepares = "drover.prepares"
 
 // AttrMaxKillTimeout is the agent's client.max_kill_timeout, as a Go duration.
 const AttrMaxKillTimeout = "drover.max_kill_timeout"
 
 // AttrOutdatedAllocs lists the allocations whose shims or init processes run another build than the agent. It has the
-// ShortID of each, separated by commas.
+// ShortAllocID of each, separated by commas.
 const AttrOutdatedAllocs = "unique.drover.outdated_allocs"
 
 // AttrForeignPorts lists the ports that the ingress leaves to other programs, such as "80/tcp,443/tcp".
 const AttrForeignPorts = "unique.network.ingress.foreign_ports"
 
 // AttrMissingHostVolume returns the attribute that is set while the directory of a declared host_volume does not exist.
+// Unlike the other attributes in this file, the state machine reads it.
 func AttrMissingHostVolume(key string) string { return "unique.drover.missing_host_volume." + key }
 
 // ShortAllocID abbreviates the ID of an allocation.

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// AttrCertificates is the node attribute that holds an encoded Set. A node without certificate files omits it.
+// AttrCertificates is the node attribute that holds an encoded CertificateSet. A node without certificate files omits
+// it.
 const AttrCertificates = "unique.network.ingress.certificates"
 
 const (
@@ -34,7 +35,7 @@ func (s CertificateSet) Add(c *x509.Certificate) {
 
 func (s CertificateSet) extend(name string, expiry int64) { s[name] = max(s[name], expiry) }
 
-// Encode returns the value of Attribute. A set that is too large becomes unknown.
+// Encode returns the value of AttrCertificates. A set that is too large becomes unknown.
 func (s CertificateSet) Encode() string {
 	text, _ := json.Marshal(s) // cannot fail for strings and integers
 	if len(text) > maxCertificateSetBytes {
@@ -43,7 +44,7 @@ func (s CertificateSet) Encode() string {
 	return string(text)
 }
 
-// Merge adds the names in a value of Attribute.
+// Merge adds the names in a value of AttrCertificates.
 func (s CertificateSet) Merge(encoded string) {
 	var other CertificateSet
 	_ = json.Unmarshal([]byte(encoded), &other) // a missing attribute adds nothing

@@ -23,7 +23,8 @@ func TestCertificateSetCovers(t *testing.T) {
 }
 
 func TestEncodedSizeIsLimited(t *testing.T) {
-	if got := (CertificateSet{strings.Repeat("a", maxCertificateSetBytes): 1}).Encode(); got != unknownCertificates().Encode() {
+	large := CertificateSet{strings.Repeat("a", maxCertificateSetBytes): 1}
+	if got := large.Encode(); got != unknownCertificates().Encode() {
 		t.Errorf("got %d bytes", len(got))
 	}
 }

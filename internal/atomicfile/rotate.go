@@ -6,8 +6,6 @@ import (
 	"os"
 )
 
-// This file limits the log files of processes that outlive the agent.
-
 // RotateLog empties a log that exceeds limit bytes, and keeps its last limit bytes in path+".1". The writer keeps its
 // descriptor, which must be in append mode. Lines that it writes during the copy are lost.
 func RotateLog(path string, limit int64) error {

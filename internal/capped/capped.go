@@ -1,6 +1,9 @@
 package capped
 
-import "sync"
+import (
+	"strings"
+	"sync"
+)
 
 // Buffer keeps the first or the last bytes that are written to it. It is safe for concurrent use.
 type Buffer struct {
@@ -47,4 +50,9 @@ func (b *Buffer) Truncated() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.truncated
+}
+
+// Text returns at most the first limit bytes of text, as valid UTF-8.
+func Text(text string, limit int) string {
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
 }

@@ -42,3 +42,11 @@ func TestCommandOutput(t *testing.T) {
 		t.Errorf("got head %.20q and tail %.20q", head, tail)
 	}
 }
+
+func TestTextCutsBetweenCharacters(t *testing.T) {
+	for limit, want := range []string{"", "a", "a", "aü", "aü"} {
+		if got := Text("aü", limit); got != want {
+			t.Errorf("limit %d: got %q, want %q", limit, got, want)
+		}
+	}
+}

@@ -7,8 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file runs functions on dedicated OS threads, for changing per-thread kernel state such as namespaces.
-
 // RunLocked runs fn on a dedicated OS thread that exits when fn returns, so that no other goroutine inherits the
 // namespaces that fn entered. It never uses the main thread, which cannot exit and whose namespaces /proc/self reports
 // for the whole process.

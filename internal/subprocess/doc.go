@@ -1,6 +1,6 @@
-// Package subprocess confines the helper processes that handle untrusted content: downloads of artifacts, fetches of Git
-// repositories, and applies of the fetched files.
+// Package subprocess runs a helper program with a given input, and collects its output in bounded memory.
 //
-// A helper is the agent's own binary. It starts as root in a private mount namespace, arranges its mounts, and then
-// drops its privileges. The package is empty on systems other than Linux.
+// On Linux, Sandbox also confines the helpers that handle untrusted content, such as downloads and Git repositories.
+// Such a helper is the caller's own binary. It starts as root in a private mount namespace, arranges its mounts, and
+// then drops its privileges.
 package subprocess

@@ -7,8 +7,6 @@ import (
 	"github.com/drover-io/drover/internal/capped"
 )
 
-// This file runs a helper program with a given input and collects its output in bounded memory.
-
 // Options describe the input of a program and the limits on its output.
 type Options struct {
 	// Stdin is written to the program's standard input.

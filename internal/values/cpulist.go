@@ -7,8 +7,6 @@ import (
 	"strings"
 )
 
-// This file parses and formats sets of CPU cores in the Linux kernel's list format.
-
 // maxCore limits core numbers, so that a short range cannot exhaust memory.
 const maxCore = 1 << 16
 

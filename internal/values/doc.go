@@ -9,5 +9,7 @@
 // Errors are sentence fragments that the caller prefixes with the name of the field, as in `must be true or false, not
 // "maybe"`.
 //
+// The package also parses and formats sets of CPU cores in the Linux kernel's list format.
+//
 // To accept another unit, add it to its Measure in measures.go.
 package values

@@ -8,8 +8,9 @@ import (
 // maxName is the length of the longest name that gets a suggestion. It limits the work that a client can cause.
 const maxName = 128
 
-// Nearest returns the element of names that is closest to given, ignoring case, or "" if none is close. A name is close if
-// the edit distance is at most a third of the length of given, clamped to between 1 and 3. Ties go to the first name.
+// Nearest returns the element of names that is closest to given, ignoring case, or "" if none is close. A name is close
+// if the edit distance is at most a third of the length of given, clamped to between 1 and 3. Ties go to the first
+// name.
 func Nearest(given string, names []string) string {
 	if len(given) > maxName {
 		return ""
@@ -60,4 +61,25 @@ func abs(n int) int {
 		return -n
 	}
 	return n
+}
+
+// Matches returns the items that a user means by word: those with that ID, or else those with that name, or else those
+// whose ID starts with it. More than one result means that word is ambiguous.
+func Matches[T any](word string, items []T, identify func(T) (id, name string)) []T {
+	var named, prefixed []T
+	for _, item := range items {
+		switch id, name := identify(item); {
+		case id == word:
+			return []T{item}
+		case name == word:
+			named = append(named, item)
+		case strings.HasPrefix(id, word):
+			prefixed = append(prefixed, item)
+		}
+	}
+
+	if len(named) > 0 {
+		return named
+	}
+	return prefixed
 }

@@ -7,8 +7,6 @@ import (
 	"unicode/utf8"
 )
 
-// This file turns messages, which start in lowercase like Go errors, into sentences, and formats durations.
-
 // Sentence capitalizes a message and ends it with a period. An empty message stays empty.
 func Sentence(text string) string {
 	if text = Capitalize(strings.TrimSpace(text)); text != "" && !strings.HasSuffix(text, ".") {

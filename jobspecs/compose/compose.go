@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -253,3 +254,14 @@ func (c *converter) sources() string {
 }
 
 func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// noteProject adds the notes that concern the project as a whole.
+func (c *converter) noteProject() {
+	c.checkKeys(projectSection, reflect.ValueOf(c.project), sectionOf(projectSection))
+	c.noteNetworks()
+	for _, name := range sorted(c.project.DisabledServices) {
+		profile := strings.Join(c.project.DisabledServices[name].Profiles, " or ")
+		c.note(name+".profiles", "is omitted because it belongs to a profile: use --profile "+profile+" to include it")
+	}
+	c.notePlainSecrets()
+}

@@ -95,9 +95,6 @@ func (c Credentials) Empty() bool { return c.Username == "" && c.Password == "" 
 // DefaultPullTimeout is how long an image pull may receive no data if neither the job nor the node sets a timeout.
 const DefaultPullTimeout = 5 * time.Minute
 
-// Problem is an error or a warning about one key of a config block.
-type Problem = ConfigProblem
-
 // CheckConfig validates a config block without access to a node. Values with an expression such as ${meta.size} pass if
 // they could be valid once it is resolved. ports holds the group's port labels, and ownNetwork reports whether the task
 // runs in its allocation's own network namespace, to which all of those ports are forwarded.

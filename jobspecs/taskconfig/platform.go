@@ -8,11 +8,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file decides which nodes can run an image, from the platforms that a job has recorded for it.
-//
-// Whatever is unknown restricts nothing: an image without recorded platforms runs on every node, and a node without an
-// architecture runs every image. The functions are pure.
-
 // EmulatedAttribute is the node attribute that lists the architectures with an emulator, separated by commas.
 const EmulatedAttribute = "driver.containerd.emulated"
 
@@ -44,6 +39,9 @@ func PlatformImages(j *state.Job, g *state.TaskGroup) (images []*PlatformImage) 
 }
 
 // UnsupportedImage returns the first of the images that a node cannot run, or nil.
+//
+// Whatever is unknown restricts nothing: an image without recorded platforms runs on every node, and a node without an
+// architecture runs every image.
 func UnsupportedImage(images []*PlatformImage, n *state.Node) *PlatformImage {
 	for _, img := range images {
 		if !img.runsOn(n) {
@@ -67,8 +65,8 @@ func (img *PlatformImage) runsOn(n *state.Node) bool {
 	return RunsPlatform(img.Platforms, native, strings.Split(n.Attributes[EmulatedAttribute], ","))
 }
 
-// RunsPlatform reports whether a Linux machine with a native architecture and emulators for others runs one of the platforms.
-// It ignores variants, such as the v7 of linux/arm/v7, which only the machine itself can judge.
+// RunsPlatform reports whether a Linux machine with a native architecture and emulators for others runs one of the
+// platforms. It ignores variants, such as the v7 of linux/arm/v7, which only the machine itself can judge.
 func RunsPlatform(platforms []string, native string, emulated []string) bool {
 	narrow := map[string]string{"amd64": "386", "arm64": "arm"}[native] // its 32-bit mode
 

@@ -1,8 +1,5 @@
 package tasklog
 
-// This file defines the values in which a node passes on the output of its tasks: which logs exist, positions in
-// them, and batches of lines. It does no I/O.
-
 // Stream is one of a task's two output streams.
 type Stream int
 

@@ -8,6 +8,8 @@
 // Paths are matched as they appear in the request. If the backends resolve paths such as /a/../b, the caller must
 // normalize them first, or a rule that protects /b can be bypassed.
 //
+// IsLocalHost and IsExampleHost recognize the hosts for which no public certificate authority issues certificates.
+//
 // Any package may import this one. It does not assign priorities or decide how a request is handled. New matchers
 // belong in matchers.go.
 package rule

@@ -6,8 +6,6 @@ import (
 	"strings"
 )
 
-// This file recognizes the host names for which no public certificate authority issues certificates.
-
 // IsLocalHost reports whether host is an IP address, a single label, or a name outside the public DNS.
 func IsLocalHost(host string) bool {
 	return !strings.Contains(host, ".") || net.ParseIP(host) != nil ||

@@ -3,6 +3,7 @@ package site
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 )
@@ -52,4 +53,16 @@ func list(names []string) string {
 		return strings.Join(names, ", ")
 	}
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
+}
+
+// Route is a route of a machine that does not belong to the pod network.
+type Route struct {
+	To  netip.Prefix
+	Via string // for messages, such as "link eth1"
+}
+
+// Conflicts reports whether the route competes with the pod network's range. A default route does not, nor do its two
+// halves, with which VPN clients override it.
+func (r Route) Conflicts(pods netip.Prefix) bool {
+	return r.To.Bits() > 1 && r.To != pods && r.To.Overlaps(pods)
 }

@@ -2,6 +2,7 @@ package failfast
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -184,4 +185,25 @@ func ProbationOf(snap *state.Snapshot, j *state.Job, a *state.Alloc) time.Durati
 func OnProbation(snap *state.Snapshot, j *state.Job, a *state.Alloc, now int64) bool {
 	probation := ProbationOf(snap, j, a)
 	return probation > 0 && now < a.ClientModifyTime+int64(probation)
+}
+
+// IsDownloading reports whether the download of a task's image advances. No deadline of a deployment runs meanwhile.
+func IsDownloading(t state.TaskState) bool {
+	n := len(t.Events)
+	return n > 0 && t.State == state.TaskPending && t.Events[n-1].Cause == cause.DownloadAdvancing
+}
+
+// AwaitsDownload reports whether IsDownloading holds for any of an allocation's tasks.
+func AwaitsDownload(tasks map[string]state.TaskState) bool {
+	for _, t := range tasks {
+		if IsDownloading(t) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsDownloadProgress reports whether an event shows the progress of a download, even one that has ended.
+func IsDownloadProgress(e state.TaskEvent) bool {
+	return slices.Contains([]cause.Code{cause.DownloadAdvancing, cause.DownloadAdvanced}, e.Cause)
 }

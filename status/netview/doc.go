@@ -1,3 +1,6 @@
-// Package netview compares two versions of a state.NetTable. Consecutive versions share the slices of their unchanged
-// services, so the comparison does not look at routes or endpoints.
+// Package netview answers questions about the network from a state.NetTable or a snapshot: which services have changed,
+// which endpoints are lost, which addresses a node must not dial, and which short names are withheld.
+//
+// Its functions are pure. The Raft state machine must not use them, because the list of top-level domains behind
+// MayBePublic changes between versions.
 package netview

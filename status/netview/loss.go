@@ -6,10 +6,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file decides from a node's current state.NetTable which endpoints are lost, so that the connections to them
-// must be reset. An endpoint that is draining, or unreachable while the cluster still counts on it, is not lost.
-
-// Loss tells which endpoints are lost according to one table. It is safe for concurrent use.
+// Loss tells which endpoints are lost according to a node's current table, so that the connections to them must be
+// reset. An endpoint that is draining, or unreachable while the cluster still counts on it, is not lost. A Loss is safe
+// for concurrent use.
 type Loss struct {
 	table *state.NetTable
 

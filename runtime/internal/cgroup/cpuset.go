@@ -44,7 +44,8 @@ func (c *Cpusets) probe() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), values.FormatCPUList(c.Cores[:1])), os.Remove(dir))
+	first := values.FormatCPUList(c.Cores[:1])
+	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), first), os.Remove(dir))
 }
 
 // Pin restricts the cgroup at path to cores. It returns fs.ErrNotExist if the cgroup does not exist.

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ListenersOf returns the addresses on which the processes of one task listen. Sockets are matched by inode, so those of other
-// processes in the same network namespace are left out.
+// ListenersOf returns the addresses on which the processes of one task listen. Sockets are matched by inode, so those
+// of other processes in the same network namespace are left out.
 func ListenersOf(pids []int) ([]netip.AddrPort, error) {
 	sockets, owner, err := openSockets(pids)
 	if err != nil || len(sockets) == 0 {

@@ -77,7 +77,9 @@ func TestExplain(t *testing.T) {
 }
 
 func TestExposedPortMayOpenLate(t *testing.T) {
-	tasks := []Listeners{{Addrs: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:4369")}, Exposed: []uint16{4369, 5672}}}
+	tasks := []Listeners{{
+		Addrs: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:4369")}, Exposed: []uint16{4369, 5672},
+	}}
 	for target, want := range map[string]cause.Code{
 		"10.0.0.2:5672": cause.NotListening,
 		"10.0.0.2:5673": cause.ListensElsewhere,

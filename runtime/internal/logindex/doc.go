@@ -6,7 +6,7 @@
 // is treated like output that was written while the agent was down.
 //
 // Offsets count all bytes that a stream has ever held. They exceed positions in the file by Index.Base once the file
-// has been truncated or rewritten.
+// has been truncated or rewritten. A Sentinel detects truncation.
 //
 // The package reads neither the logs nor the clock. An Index is not safe for concurrent use.
 package logindex

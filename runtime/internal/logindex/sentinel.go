@@ -7,11 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file detects that a file was truncated, whatever was written to it afterwards.
-//
-// It preallocates a sentinel block far beyond the end of the file. Readers and writers do not see that block, and every
-// truncation frees it. The file system must support fallocate(2) and the FIEMAP ioctl, as ext4, XFS and Btrfs do.
-
 const (
 	sentinelOffset = 1 << 40
 	ioctlFiemap    = 0xc020660b // FS_IOC_FIEMAP
@@ -19,10 +14,14 @@ const (
 
 // Sentinel is the inode number of a file that has a sentinel block, or 0. A copy of the file lacks the block, and so
 // may the file itself after a power failure.
+//
+// The block detects that the file was truncated, whatever was written to it afterwards. It is preallocated far beyond
+// the end of the file, so readers and writers do not see it, and every truncation frees it. The file system must
+// support fallocate(2) and the FIEMAP ioctl, as ext4, XFS and Btrfs do.
 type Sentinel uint64
 
-// SetSentinel adds a sentinel block to a file that is open for writing, which changes its modification time. It returns 0 if
-// the file system is full or lacks support.
+// SetSentinel adds a sentinel block to a file that is open for writing, which changes its modification time. It returns
+// 0 if the file system is full or lacks support.
 func SetSentinel(f *os.File) Sentinel {
 	if _, err := hasBlock(f); err != nil {
 		return 0
@@ -33,7 +32,7 @@ func SetSentinel(f *os.File) Sentinel {
 	return identify(f)
 }
 
-// Check reports whether f was truncated since Set returned s, and whether that is known.
+// Check reports whether f was truncated since SetSentinel returned s, and whether that is known.
 func (s Sentinel) Check(f *os.File) (truncated, known bool) {
 	if s == 0 || s != identify(f) {
 		return false, false

@@ -34,7 +34,7 @@ type FabioRoute struct {
 	Ignored []string // what has no effect, and why
 }
 
-// fabioTranslator builds a Route.
+// fabioTranslator builds a FabioRoute.
 type fabioTranslator struct {
 	FabioRoute
 	name        string
@@ -48,8 +48,8 @@ func TranslateFabio(name, tag string) FabioRoute {
 	return (&fabioTranslator{name: name, protocol: "http"}).translate(tag)
 }
 
-// TranslateFabioLevel4 is like Translate, but expresses a deny list as an allow list, which can be a thousand times longer.
-// If the tags of the result have more than limit bytes, they are incomplete.
+// TranslateFabioLevel4 is like TranslateFabio, but expresses a deny list as an allow list, which can be a thousand
+// times longer. If the tags of the result have more than limit bytes, they are incomplete.
 func TranslateFabioLevel4(name, tag string, limit int) FabioRoute {
 	return (&fabioTranslator{name: name, protocol: "http", allowed: &complement{limit: limit}}).translate(tag)
 }

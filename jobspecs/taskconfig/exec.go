@@ -12,20 +12,18 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 )
 
-// This file decodes and validates the config block of a task of the exec driver.
-
-// ExecConfig is a task's config block.
+// ExecConfig is the config block of a task of the exec driver.
 type ExecConfig struct {
 	Command string
 	Args    []string
 	WorkDir string // "" means the task's directory
 }
 
-// supportedKeys returns the config keys that the driver supports.
-func supportedKeys() []string { return []string{"args", "command", "work_dir"} }
+// supportedExecKeys returns the config keys that the exec driver supports.
+func supportedExecKeys() []string { return []string{"args", "command", "work_dir"} }
 
-// ignoredKeys maps the other keys of Nomad's exec and raw_exec drivers to what happens instead.
-func ignoredKeys() map[string]string {
+// ignoredExecKeys maps the other keys of Nomad's exec and raw_exec drivers to what happens instead.
+func ignoredExecKeys() map[string]string {
 	const (
 		capabilities = "the task has the capabilities of its user: all for root, and otherwise none"
 		cgroup       = "the task runs in its own cgroup, with the limits of its resources block"
@@ -39,11 +37,11 @@ func ignoredKeys() map[string]string {
 	}
 }
 
-// ExecWarnings returns a warning for each key of a config block that the driver accepts but ignores.
-func ExecWarnings(block map[string]any) (warnings []ConfigProblem) {
+// ExecWarnings returns a warning for each key of a config block that the exec driver accepts but ignores.
+func ExecWarnings(block map[string]any) (warnings []Problem) {
 	for _, key := range slices.Sorted(maps.Keys(block)) {
-		if reason, ignored := ignoredKeys()[key]; ignored && block[key] != nil && block[key] != "private" {
-			warnings = append(warnings, ConfigProblem{Key: key, Text: "ignored: " + reason})
+		if reason, ignored := ignoredExecKeys()[key]; ignored && block[key] != nil && block[key] != "private" {
+			warnings = append(warnings, Problem{Key: key, Text: "ignored: " + reason})
 		}
 	}
 	return warnings
@@ -58,15 +56,15 @@ func readWorkDir(v any) (string, error) {
 	return dir, err
 }
 
-// CheckExec validates a task's config block without access to a node.
-func CheckExec(block map[string]any) []ConfigProblem {
-	_, problems := readConfig(block)
+// CheckExec validates an exec task's config block without access to a node.
+func CheckExec(block map[string]any) []Problem {
+	_, problems := readExecConfig(block)
 	return problems
 }
 
-// DecodeExec decodes a config block when a task starts. The error wraps ErrNotRetryable.
+// DecodeExec decodes the config block of an exec task when it starts. The error wraps ErrNotRetryable.
 func DecodeExec(block map[string]any) (ExecConfig, error) {
-	c, problems := readConfig(block)
+	c, problems := readExecConfig(block)
 	if len(problems) == 0 {
 		return c, nil
 	}
@@ -77,11 +75,11 @@ func DecodeExec(block map[string]any) (ExecConfig, error) {
 	return ExecConfig{}, fmt.Errorf("%w: %w", errors.Join(errs...), ErrNotRetryable)
 }
 
-func readConfig(block map[string]any) (c ExecConfig, problems []ConfigProblem) {
+func readExecConfig(block map[string]any) (c ExecConfig, problems []Problem) {
 	missing := true
-	addProblem := func(key, text string) { problems = append(problems, ConfigProblem{Key: key, Text: text}) }
+	addProblem := func(key, text string) { problems = append(problems, Problem{Key: key, Text: text}) }
 	for _, key := range slices.Sorted(maps.Keys(block)) {
-		if block[key] == nil || ignoredKeys()[key] != "" {
+		if block[key] == nil || ignoredExecKeys()[key] != "" {
 			continue
 		}
 		var err error
@@ -94,7 +92,7 @@ func readConfig(block map[string]any) (c ExecConfig, problems []ConfigProblem) {
 			c.WorkDir, err = readWorkDir(block[key])
 		default:
 			addProblem(key, unknownExecKey(key))
-			missing = missing && wording.Nearest(key, supportedKeys()) != "command"
+			missing = missing && wording.Nearest(key, supportedExecKeys()) != "command"
 		}
 		if err != nil {
 			addProblem(key, err.Error())
@@ -117,8 +115,8 @@ func unknownExecKey(key string) string {
 	if key == "image" {
 		return "the exec driver runs programs installed on the node; to run a container, set driver = \"docker\""
 	}
-	if known := wording.Nearest(key, supportedKeys()); known != "" {
+	if known := wording.Nearest(key, supportedExecKeys()); known != "" {
 		return fmt.Sprintf("unknown key; did you mean %q?", known)
 	}
-	return "unknown key; the exec driver supports " + strings.Join(supportedKeys(), ", ")
+	return "unknown key; the exec driver supports " + strings.Join(supportedExecKeys(), ", ")
 }

@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file tells which of many files may have changed, with one system call for all of them. It uses inotify,
-// but never blocks and starts no goroutine, so it also works in virtual time. It is safe for concurrent use.
+// watchedEvents selects the first change of a file, so that further writes cost nothing. Unlinking causes IN_ATTRIB.
+const watchedEvents = unix.IN_MODIFY | unix.IN_ATTRIB | unix.IN_MOVE_SELF | unix.IN_DONT_FOLLOW | unix.IN_ONESHOT
 
-// events selects the first change of a file, so that further writes cost nothing. Unlinking causes IN_ATTRIB.
-const events = unix.IN_MODIFY | unix.IN_ATTRIB | unix.IN_MOVE_SELF | unix.IN_DONT_FOLLOW | unix.IN_ONESHOT
-
-// fileWatcher holds watches. A nil Watcher cannot watch anything.
+// fileWatcher tells which of many files may have changed, with one system call for all of them. It uses inotify, but
+// never blocks and starts no goroutine, so it also works in virtual time.
+//
+// It is safe for concurrent use. A nil fileWatcher cannot watch anything.
 type fileWatcher struct {
 	fd int
 
@@ -25,14 +25,14 @@ type fileWatcher struct {
 	polledAt time.Time
 }
 
-// fileWatch covers some files until one of them changes. A nil Watch has ended.
+// fileWatch covers some files until one of them changes. A nil fileWatch has ended.
 type fileWatch struct {
 	w           *fileWatcher
 	descriptors []int     // nil once it has ended
 	quietUntil  time.Time // set when it ends
 }
 
-// openFileWatcher returns a Watcher without watches.
+// openFileWatcher returns a fileWatcher without watches.
 func openFileWatcher() (*fileWatcher, error) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
@@ -62,7 +62,7 @@ func (w *fileWatcher) Add(paths ...string) *fileWatch {
 
 	watch := &fileWatch{w: w}
 	for _, path := range paths {
-		d, err := unix.InotifyAddWatch(w.fd, path, events)
+		d, err := unix.InotifyAddWatch(w.fd, path, watchedEvents)
 		if err != nil || w.watches[d] != nil {
 			w.end(watch)
 			return nil

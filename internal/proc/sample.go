@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// This file distinguishes a slow process from a stuck one, using /proc. A process that is computing, or waiting
-// for a CPU or a disk, is slow: killing it would not help, because its replacement would be slow too.
-
 // clockTick is the unit of times in /proc on every architecture that Go supports.
 const clockTick = time.Second / 100
 
 // Sample is a snapshot of the state of a process. It is the zero value for a process that has exited.
+//
+// Two samples distinguish a slow process from a stuck one. A process that is computing, or waiting for a CPU or a disk,
+// is slow: killing it would not help, because its replacement would be slow too.
 type Sample struct {
 	Runnable bool          // a thread is running, or is waiting for a CPU or a disk
 	Stopped  bool          // stopped by a signal or a debugger

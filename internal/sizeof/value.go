@@ -2,8 +2,6 @@ package sizeof
 
 import "reflect"
 
-// This file estimates the memory that a decoded value takes.
-
 // minMapSlots is the size of the smallest map that has an entry.
 const minMapSlots = 8
 

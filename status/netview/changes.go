@@ -6,8 +6,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ChangedServices yields both versions of each service that may differ between two sorted lists. A version is nil if its list
-// does not have the service.
+// ChangedServices yields both versions of each service that may differ between two sorted lists. A version is nil if
+// its list does not have the service.
+//
+// Consecutive versions of a table share the slices of their unchanged services, so the comparison does not look at
+// routes or endpoints.
 func ChangedServices(prev, next []state.NetService) iter.Seq2[*state.NetService, *state.NetService] {
 	return func(yield func(before, after *state.NetService) bool) {
 		for a, b := prev, next; !SameSlice(a, b); {

@@ -12,9 +12,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file defines the built-in environment variables of a task. Nodes set them, and job validation checks
-// references to them.
-
 // Env describes a task on its node. Its directories and its socket are paths as the task sees them.
 type Env struct {
 	Job   *state.Job

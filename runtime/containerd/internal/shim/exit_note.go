@@ -9,14 +9,12 @@ import (
 	"time"
 )
 
-// This file lets the built-in shim tell the driver that a container exited while the daemon was down, which
-// containerd 2.x forgets. There is one small file per container, in a directory that is emptied at boot. The shim
-// writes the files, and the driver reads and removes them.
-
-// ExitNoteDirEnv is the environment variable in which the daemon passes the directory to its shims.
+// ExitNoteDirEnv is the environment variable in which the daemon passes the directory of exit notes to its shims.
 const ExitNoteDirEnv = "DROVER_EXITS"
 
-// ExitNote records how a container exited.
+// ExitNote records how a container exited, because containerd 2.x forgets an exit that happened while it was down.
+// There is one small file per container, in a directory that is emptied at boot. The shim writes the files, and the
+// driver reads and removes them.
 type ExitNote struct {
 	Code uint32
 	At   time.Time

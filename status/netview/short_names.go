@@ -10,9 +10,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file decides which DNS names of services, such as db.shop, could be public names. Its list of top-level
-// domains changes between versions, so the Raft state machine must not use it. Its functions are pure.
-
 // MayBePublic reports whether a name, without a final dot, is below a top-level domain that other resolvers serve.
 func MayBePublic(name string) bool {
 	dot := strings.LastIndexByte(name, '.')

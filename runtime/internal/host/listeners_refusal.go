@@ -9,9 +9,6 @@ import (
 	"github.com/drover-io/drover/state/cause"
 )
 
-// This file finds the TCP addresses on which processes listen, and explains why a connection to a task was
-// refused. It only reads /proc, and never connects to anything.
-
 // maxListed limits the addresses in a message.
 const maxListed = 5
 
@@ -22,9 +19,9 @@ type Listeners struct {
 	Exposed []uint16 // the ports that its image declares
 }
 
-// ExplainRefusal returns why a connection to target was refused although the tasks had these listeners, and how to fix it. It
-// returns nothing if the listeners do not explain it. A listener on one of the checked ports is known to be intended,
-// and so is a target that the image exposes: RabbitMQ, for example, opens its other ports long before.
+// ExplainRefusal returns why a connection to target was refused although the tasks had these listeners, and how to fix
+// it. It returns nothing if the listeners do not explain it. A listener on one of the checked ports is known to be
+// intended, and so is a target that the image exposes: RabbitMQ, for example, opens its other ports long before.
 func ExplainRefusal(target netip.AddrPort, tasks []Listeners, checked []int) (cause.Code, string) {
 	var all, samePort []netip.AddrPort
 	unchecked := func(a netip.AddrPort) bool { return !slices.Contains(checked, int(a.Port())) }
@@ -57,17 +54,17 @@ func ExplainRefusal(target netip.AddrPort, tasks []Listeners, checked []int) (ca
 		return cause.NotListening, subject + " does not listen on any TCP port yet"
 	case len(samePort) > 0:
 		return cause.ListensElsewhere, fmt.Sprintf("%s listens on %s%s; make it listen on %s",
-			subject, list(samePort), restriction(samePort), wildcard)
+			subject, listAddrs(samePort), restriction(samePort), wildcard)
 	case mayBeStarting:
 		return cause.NotListening, fmt.Sprintf("%s listens on %s, but not yet on port %d",
-			subject, list(all), target.Port())
+			subject, listAddrs(all), target.Port())
 	case every(all, netip.Addr.IsLoopback) && !target.Addr().IsLoopback():
 		return cause.ListensElsewhere, fmt.Sprintf("%s listens on %s%s, not on port %d; make it listen on %s",
-			subject, list(all), restriction(all), target.Port(), wildcard)
+			subject, listAddrs(all), restriction(all), target.Port(), wildcard)
 	}
 	return cause.ListensElsewhere, fmt.Sprintf(
 		"%s listens on %s, not on port %d; change the port in the job, or make it listen on %s",
-		subject, list(all), target.Port(), wildcard)
+		subject, listAddrs(all), target.Port(), wildcard)
 }
 
 // restriction says what keeps clients from reaching addresses that refuse their connections.
@@ -85,7 +82,7 @@ func every(addrs []netip.AddrPort, is func(netip.Addr) bool) bool {
 	return !slices.ContainsFunc(addrs, func(a netip.AddrPort) bool { return !is(a.Addr()) })
 }
 
-func list(addrs []netip.AddrPort) string {
+func listAddrs(addrs []netip.AddrPort) string {
 	addrs = slices.Compact(slices.SortedFunc(slices.Values(addrs), netip.AddrPort.Compare))
 
 	var texts []string

@@ -11,10 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// This file converts Go values to the maps, slices and scalars of their JSON, mostly without encoding them.
-
-// jsonTreeConverter converts a value to the result of encoding it as JSON and decoding that with UseNumber. A part that cannot
-// be encoded becomes nil.
+// jsonTreeConverter converts a value to the result of encoding it as JSON and decoding that with UseNumber, mostly
+// without encoding it. A part that cannot be encoded becomes nil.
 type jsonTreeConverter func(reflect.Value) any
 
 // jsonTreeFor returns the converter for a type, which must not be recursive.
@@ -26,22 +24,22 @@ func jsonTreeFor(t reflect.Type) jsonTreeConverter {
 	switch kind := t.Kind(); {
 	case custom, t == reflect.TypeFor[json.Number]():
 	case kind == reflect.String:
-		return text
+		return jsonText
 	case kind == reflect.Bool:
 		return func(v reflect.Value) any { return v.Bool() }
 	case kind == reflect.Int, kind == reflect.Int64:
 		return func(v reflect.Value) any { return json.Number(strconv.FormatInt(v.Int(), 10)) }
 	case kind == reflect.Interface:
-		return nullable(dynamic)
+		return jsonNullable(jsonDynamic)
 	case kind == reflect.Pointer:
 		elem := jsonTreeFor(t.Elem())
-		return nullable(func(v reflect.Value) any { return elem(v.Elem()) })
+		return jsonNullable(func(v reflect.Value) any { return elem(v.Elem()) })
 	case kind == reflect.Slice && t.Elem().Kind() != reflect.Uint8:
-		return nullable(sliceOf(jsonTreeFor(t.Elem())))
+		return jsonNullable(jsonSliceOf(jsonTreeFor(t.Elem())))
 	case kind == reflect.Map && t.Key().Kind() == reflect.String:
-		return nullable(mapOf(jsonTreeFor(t.Elem())))
+		return jsonNullable(jsonMapOf(jsonTreeFor(t.Elem())))
 	case kind == reflect.Struct:
-		return structOf(t)
+		return jsonStructOf(t)
 	}
 	return jsonRoundTrip
 }
@@ -59,21 +57,21 @@ func jsonRoundTrip(v reflect.Value) (tree any) {
 	return tree
 }
 
-func text(v reflect.Value) any {
+func jsonText(v reflect.Value) any {
 	if s := v.String(); utf8.ValidString(s) {
 		return s
 	}
 	return jsonRoundTrip(v)
 }
 
-func dynamic(v reflect.Value) any {
+func jsonDynamic(v reflect.Value) any {
 	if v.Elem().Type() == reflect.TypeFor[string]() {
-		return text(v.Elem())
+		return jsonText(v.Elem())
 	}
 	return jsonRoundTrip(v)
 }
 
-func nullable(convert jsonTreeConverter) jsonTreeConverter {
+func jsonNullable(convert jsonTreeConverter) jsonTreeConverter {
 	return func(v reflect.Value) any {
 		if v.IsNil() {
 			return nil
@@ -82,7 +80,7 @@ func nullable(convert jsonTreeConverter) jsonTreeConverter {
 	}
 }
 
-func sliceOf(elem jsonTreeConverter) jsonTreeConverter {
+func jsonSliceOf(elem jsonTreeConverter) jsonTreeConverter {
 	return func(v reflect.Value) any {
 		list := make([]any, v.Len())
 		for i := range list {
@@ -92,7 +90,7 @@ func sliceOf(elem jsonTreeConverter) jsonTreeConverter {
 	}
 }
 
-func mapOf(elem jsonTreeConverter) jsonTreeConverter {
+func jsonMapOf(elem jsonTreeConverter) jsonTreeConverter {
 	return func(v reflect.Value) any {
 		object := make(map[string]any, v.Len())
 		for key, value := range v.Seq2() {
@@ -105,12 +103,12 @@ func mapOf(elem jsonTreeConverter) jsonTreeConverter {
 	}
 }
 
-type field struct {
+type jsonField struct {
 	key, option string
 	convert     jsonTreeConverter
 }
 
-func (f field) omits(v reflect.Value) bool {
+func (f jsonField) omits(v reflect.Value) bool {
 	if f.option != "omitempty" {
 		return f.option == "omitzero" && v.IsZero()
 	}
@@ -122,8 +120,8 @@ func (f field) omits(v reflect.Value) bool {
 	return kind != reflect.Struct && v.IsZero()
 }
 
-func structOf(t reflect.Type) jsonTreeConverter {
-	var fields []field
+func jsonStructOf(t reflect.Type) jsonTreeConverter {
+	var fields []jsonField
 	required := 0
 	for f := range t.Fields() {
 		name, option, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -133,7 +131,7 @@ func structOf(t reflect.Type) jsonTreeConverter {
 			return jsonRoundTrip
 		}
 
-		fields = append(fields, field{cmp.Or(name, f.Name), option, jsonTreeFor(f.Type)})
+		fields = append(fields, jsonField{cmp.Or(name, f.Name), option, jsonTreeFor(f.Type)})
 		if option == "" {
 			required++
 		}

@@ -12,26 +12,24 @@ import (
 	"github.com/drover-io/drover/runtime/internal/safefs"
 )
 
-// This file opens a Unix socket in the secrets directory of each task, and merges their connections into one
-// net.Listener.
-
 // acceptRetry is the pause after a failed accept, for example for lack of file descriptors.
 const acceptRetry = 200 * time.Millisecond
 
-// TaskAPIListener accepts the connections of all its sockets.
-type TaskAPIListener struct {
+// taskAPIListener opens a Unix socket in the secrets directory of each task, and merges their connections into one
+// net.Listener.
+type taskAPIListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-// NewTaskAPIListener returns a listener without sockets.
-func NewTaskAPIListener() *TaskAPIListener {
-	return &TaskAPIListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+// newTaskAPIListener returns a listener without sockets.
+func newTaskAPIListener() *taskAPIListener {
+	return &taskAPIListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
 // Accept returns the next connection. Its remote address is the name of its socket.
-func (l *TaskAPIListener) Accept() (net.Conn, error) {
+func (l *taskAPIListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -41,13 +39,13 @@ func (l *TaskAPIListener) Accept() (net.Conn, error) {
 }
 
 // Close ends Accept. The sockets stay open until they are closed, and drop their connections.
-func (l *TaskAPIListener) Close() error {
+func (l *taskAPIListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (l *TaskAPIListener) Addr() net.Addr {
+func (l *taskAPIListener) Addr() net.Addr {
 	return &net.UnixAddr{Net: "unix", Name: "the sockets of tasks"}
 }
 
@@ -60,7 +58,7 @@ type taskAPISocket struct {
 
 // Open creates a socket at the path rel below dir, replacing any file. It follows no symbolic links below dir. Every
 // user who can reach the socket's directory may connect.
-func (l *TaskAPIListener) Open(dir, rel, name, namespace string) (*taskAPISocket, error) {
+func (l *taskAPIListener) Open(dir, rel, name, namespace string) (*taskAPISocket, error) {
 	parent, base, err := safefs.OpenParent(dir, rel)
 	if err != nil {
 		return nil, err
@@ -102,7 +100,7 @@ func allowAll(parent int, base string) error {
 }
 
 // forward passes the socket's connections to the listener until the socket is closed.
-func (s *taskAPISocket) forward(to *TaskAPIListener, remote net.Addr, namespace string) {
+func (s *taskAPISocket) forward(to *taskAPIListener, remote net.Addr, namespace string) {
 	for {
 		c, err := s.listener.Accept()
 		if err != nil {
@@ -114,7 +112,7 @@ func (s *taskAPISocket) forward(to *TaskAPIListener, remote net.Addr, namespace 
 			}
 		}
 		select {
-		case to.conns <- conn{c, remote, namespace}:
+		case to.conns <- taskAPIConn{c, remote, namespace}:
 			continue
 		case <-to.closed:
 		case <-s.closed:
@@ -133,14 +131,14 @@ func (s *taskAPISocket) Close() {
 	s.wg.Wait()
 }
 
-type conn struct {
+type taskAPIConn struct {
 	net.Conn
 	remote    net.Addr
 	namespace string
 }
 
 // Namespace returns the namespace of the socket's task.
-func (c conn) Namespace() string { return c.namespace }
+func (c taskAPIConn) Namespace() string { return c.namespace }
 
 // RemoteAddr returns the name of the socket.
-func (c conn) RemoteAddr() net.Addr { return c.remote }
+func (c taskAPIConn) RemoteAddr() net.Addr { return c.remote }

@@ -1,6 +1,6 @@
 package state
 
-// The default ports.
+// The default ports of an agent.
 const (
 	DefaultHTTPPort = 4646
 	DefaultRPCPort  = 4647

@@ -11,10 +11,8 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// This file classifies the errors of requests to containerd.
-
-// WrapDaemonError prefixes err with the formatted operation, and adds runtime.ErrUnavailable if the daemon was unreachable. It
-// returns nil if err is nil.
+// WrapDaemonError prefixes err with the formatted operation, and adds runtime.ErrUnavailable if the daemon was
+// unreachable. It returns nil if err is nil.
 func WrapDaemonError(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
@@ -26,8 +24,8 @@ func WrapDaemonError(err error, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// IsDaemonUnavailable reports whether err means that the daemon did not respond. The client does not map connection errors to
-// types, so their texts are matched.
+// IsDaemonUnavailable reports whether err means that the daemon did not respond. The client does not map connection
+// errors to types, so their texts are matched.
 func IsDaemonUnavailable(err error) bool {
 	if errors.Is(err, runtime.ErrUnavailable) || errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) ||
 		errors.Is(err, context.DeadlineExceeded) {

@@ -42,8 +42,8 @@ func (l CopiedLine) Raw() string {
 
 func (l CopiedLine) terminatorSize() int64 { return min(max(l.End-l.Start-int64(len(l.Text)), 0), 2) }
 
-// EncodeCopy encodes lines. Each has three varints and its text: the time since the previous line, the distance from the
-// previous line of its stream, and the sizes of its text and terminator together with its stream and Approximate.
+// EncodeCopy encodes lines. Each has three varints and its text: the time since the previous line, the distance from
+// the previous line of its stream, and the sizes of its text and terminator together with its stream and Approximate.
 func EncodeCopy(lines []CopiedLine) (data []byte) {
 	var at int64
 	var ends Offsets
@@ -96,8 +96,8 @@ func DecodeCopy(data []byte) iter.Seq[CopiedLine] {
 	}
 }
 
-// NewestCopy combines encoded lines in the order in which they were sent, and returns the newest that have at most limit
-// bytes of output. Of lines that overlap, it keeps the one that was sent last.
+// NewestCopy combines encoded lines in the order in which they were sent, and returns the newest that have at most
+// limit bytes of output. Of lines that overlap, it keeps the one that was sent last.
 func NewestCopy(sent [][]byte, limit int64) []byte {
 	var lines []CopiedLine
 	for _, data := range sent {

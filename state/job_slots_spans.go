@@ -5,19 +5,18 @@ import (
 	"slices"
 )
 
-// This file records which scheduled times of a periodic job have been processed. A single position is not enough,
-// because a wrong clock and its correction move it in both directions.
+// maxScheduleSpans limits a set, which grows whenever the date jumps.
+const maxScheduleSpans = 32
+
+// ScheduleSpan is the dates after From, up to and including To. An empty span marks a date at which the schedule has
+// started.
+type ScheduleSpan struct{ From, To int64 }
+
+// ScheduleSpans records which scheduled times of a periodic job have been processed, as separate spans, earliest first.
+// A single position is not enough, because a wrong clock and its correction move it in both directions.
 //
 // Values are immutable, and changing how they are computed needs a feature level. Dates are in seconds since the Unix
 // epoch.
-
-// maxSpans limits a set, which grows whenever the date jumps.
-const maxSpans = 32
-
-// ScheduleSpan is the dates after From, up to and including To. An empty span marks a date at which the schedule has started.
-type ScheduleSpan struct{ From, To int64 }
-
-// ScheduleSpans is a list of separate spans, earliest first.
 type ScheduleSpans []ScheduleSpan
 
 // With returns the set with another span. A full set closes the smallest of its earlier gaps, but never the one after
@@ -33,12 +32,12 @@ func (s ScheduleSpans) With(added ScheduleSpan) ScheduleSpans {
 	}
 	out = append(out, added)
 	slices.SortFunc(out, func(a, b ScheduleSpan) int { return cmp.Compare(a.From, b.From) })
-	if len(out) <= maxSpans {
+	if len(out) <= maxScheduleSpans {
 		return out
 	}
 
 	i, gap := -1, func(i int) int64 { return out[i+1].From - out[i].To }
-	for k := range maxSpans / 2 {
+	for k := range maxScheduleSpans / 2 {
 		if out[k] != added && (i < 0 || gap(k) < gap(i)) {
 			i = k
 		}

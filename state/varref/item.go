@@ -8,9 +8,6 @@ import (
 	"unicode/utf8"
 )
 
-// This file stores arbitrary bytes in the items of a variable, which can only hold text. A binary value is
-// encoded, and its item's name says so, so that no text is ever mistaken for an encoding.
-
 // Keys of Kubernetes Secrets cannot contain a colon.
 const (
 	// BinarySuffix ends the name of an item whose value is in base64.

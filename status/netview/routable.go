@@ -8,13 +8,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file keeps a node without a pod network from connecting to the addresses of pods and services.
-
-// ErrUnroutable is the error of Check.
+// ErrUnroutable is the error of CheckRoutable.
 var ErrUnroutable = errors.New("the address is in the pod network, which this node lacks; see `drover health`")
 
-// CheckRoutable returns an error if a connection to address, an IP address and a port, would carry pod traffic outside the
-// tunnels. It accepts the unused parts of the range, which may belong to an overlapping network. t may be nil.
+// CheckRoutable returns an error if a connection to address, an IP address and a port, would carry pod traffic outside
+// the tunnels. It accepts the unused parts of the range, which may belong to an overlapping network. t may be nil.
 func CheckRoutable(t *state.NetTable, address string) error {
 	to, _ := netip.ParseAddrPort(address) // a name is checked after it is resolved
 	ip := to.Addr().Unmap()

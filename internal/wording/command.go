@@ -5,12 +5,9 @@ import (
 	"strings"
 )
 
-// This file builds the commands that Drover suggests. Operators paste them into a shell, often as root, while
-// the names in them are chosen by other users.
-
 // Command returns a drover command line. verb is the subcommand with any flags, such as "job history --diff", and user
-// text in it must have passed through Quote. namespace is omitted if it is empty or the default. Each of args stays one
-// positional argument, whatever it contains.
+// text in it must have passed through ShellQuote. namespace is omitted if it is empty or the default. Each of args
+// stays one positional argument, whatever it contains.
 func Command(verb, namespace string, args ...string) string {
 	var flags, quoted []string
 	if namespace != "" && namespace != "default" {
