@@ -25,7 +25,7 @@ func (o *overview) checkBefore(j *state.Job) {
 	}
 
 	o.add(state.Problem{
-		Kind: state.ProblemRollout, Subject: subjectOf(j), Since: j.SubmitTime, Why: wording.Sentence(why),
+		Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: j.SubmitTime, Why: wording.Sentence(why),
 		What:        fmt.Sprintf("the before_deploy command of version %d has not started", j.Version),
 		Suggestions: []state.Suggested{{Text: "See what it waits for", Command: jobCommand("why", subject)}},
 	})
@@ -58,7 +58,7 @@ func (o *overview) checkHold(j *state.Job) {
 	for _, id := range j.Hold.Hooks {
 		if hook := o.snap.Job(j.Namespace, id); hook == nil || hook.Stop {
 			o.add(state.Problem{
-				Kind: state.ProblemRollout, Subject: subjectOf(j), Since: j.SubmitTime,
+				Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: j.SubmitTime,
 				What:        "the latest release has not taken effect",
 				Why:         fmt.Sprintf("Its hook %s was stopped before it completed.", id),
 				Suggestions: []state.Suggested{{Text: "Apply the release again, or revert its stack"}},

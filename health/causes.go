@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/health/affected"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/condition"
 )
 
@@ -126,9 +127,9 @@ func (f *causeFinder) directCause(p *state.Problem) *state.Problem {
 func (f *causeFinder) clusterCause(p *state.Problem) *state.Problem {
 	switch {
 	case condition.KindOf(p.Condition).NeedsLeader:
-		return f.byID[problemID(state.ProblemNoLeader, clusterSubject())]
+		return f.byID[problemID(state.ProblemNoLeader, status.ClusterSubject())]
 	case f.isLostNode(p) && f.snap.Node(p.Subject.ID).Status != state.NodeStatusDown:
-		return f.byID[problemID(state.ProblemHeld, clusterSubject())]
+		return f.byID[problemID(state.ProblemHeld, status.ClusterSubject())]
 	}
 	return nil
 }

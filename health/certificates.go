@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status"
 )
 
 // checkCertificates reports failed and postponed orders, and wildcards that get no certificate.
@@ -46,7 +47,7 @@ func (o *overview) checkCertificates() {
 		o.addOverLimit(namespace, overLimit[namespace])
 	}
 	if len(waiting) > 0 {
-		o.add(state.Problem{Kind: state.ProblemCertificate, Subject: clusterSubject(),
+		o.add(state.Problem{Kind: state.ProblemCertificate, Subject: status.ClusterSubject(),
 			What:        fmt.Sprintf("hosts without a certificate wait for a rate limit: %d", len(waiting)),
 			Why:         describeAttempt(o.snap.NextAttempt(waiting[0], o.out.Now)),
 			Suggestions: []state.Suggested{{Text: "List the hosts", Command: "drover ingress certificates -A"}}})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 )
 
@@ -33,7 +34,7 @@ func (o *overview) checkAbortedDrain(n *state.Node) {
 	}
 
 	o.warn(state.Problem{
-		Kind: state.ProblemNode, Subject: nodeSubject(n), What: "drain has failed",
+		Kind: state.ProblemNode, Subject: status.NodeSubject(n), What: "drain has failed",
 		Why: "A service was stopped for a volume that then could not leave the node. The drain was canceled and the " +
 			"node is eligible again, so that the service can run there.",
 		Suggestions: []state.Suggested{
@@ -41,10 +42,6 @@ func (o *overview) checkAbortedDrain(n *state.Node) {
 			{Text: "Dismiss this warning", Command: nodeCommand("drain --disable", n)},
 		},
 	})
-}
-
-func nodeSubject(n *state.Node) state.Subject {
-	return state.Subject{Type: "node", ID: n.ID, Name: n.Name}
 }
 
 // desiredOn returns the matching allocations that should be running on a node.
@@ -68,7 +65,7 @@ func (o *overview) checkPodNetwork(n *state.Node) {
 		return
 	}
 	p := state.Problem{
-		Kind: state.ProblemNetwork, Subject: nodeSubject(n), What: "pod network is degraded",
+		Kind: state.ProblemNetwork, Subject: status.NodeSubject(n), What: "pod network is degraded",
 		Condition:   state.ConditionPodNetworkFailing,
 		Why:         wording.Sentence(cmp.Or(failure, n.Attributes[state.AttrNoPods], noReason)),
 		Count:       len(lost),
@@ -98,7 +95,7 @@ func (o *overview) markUnreachable(allocs []*state.Alloc) {
 func (o *overview) checkShares(n *state.Node) {
 	if failure := n.Attributes[state.AttrShareProblem]; failure != "" {
 		o.add(state.Problem{
-			Kind: state.ProblemVolume, Subject: nodeSubject(n), What: "a network share is unavailable",
+			Kind: state.ProblemVolume, Subject: status.NodeSubject(n), What: "a network share is unavailable",
 			Condition:   state.ConditionShareFailing,
 			Why:         wording.Sentence(failure) + " Tasks that access it wait until the server responds.",
 			Suggestions: []state.Suggested{{Text: "List the volumes and their users", Command: "drover volume list"}},
@@ -110,7 +107,7 @@ func (o *overview) checkShares(n *state.Node) {
 func (o *overview) checkDNS(n *state.Node) {
 	if failure := n.Attributes[state.AttrNamesFault]; failure != "" {
 		o.add(state.Problem{
-			Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "DNS server is not resolving service names",
+			Kind: state.ProblemDNS, Subject: status.NodeSubject(n), What: "DNS server is not resolving service names",
 			Condition:   state.ConditionDNSFailing,
 			Why:         wording.Sentence(failure),
 			Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
@@ -132,7 +129,7 @@ func (o *overview) checkCatalog() {
 	}
 	n := slices.MinFunc(nodes, func(a, b *state.Node) int { return strings.Compare(a.Name, b.Name) })
 	p := state.Problem{
-		Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "Consul catalog is not fully available",
+		Kind: state.ProblemDNS, Subject: status.NodeSubject(n), What: "Consul catalog is not fully available",
 		Condition: state.ConditionCatalogFailing,
 		Why: wording.Sentence(n.Attributes[state.AttrCatalogFault]) + " Free the port, or set enabled = false in the " +
 			"consul_catalog block of the agent's configuration.",
@@ -159,7 +156,7 @@ func (o *overview) checkDrivers(n *state.Node) {
 	}
 	slices.Sort(names)
 	o.add(state.Problem{
-		Kind: state.ProblemDriver, Subject: nodeSubject(n),
+		Kind: state.ProblemDriver, Subject: status.NodeSubject(n),
 		Condition:   state.ConditionDriverFailing,
 		What:        "unhealthy driver: " + strings.Join(names, ", "),
 		Why:         wording.Sentence(cmp.Or(n.Drivers[names[0]].HealthDescription, noReason)),

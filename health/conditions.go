@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/condition"
 )
 
@@ -133,7 +134,7 @@ func (o *overview) conditionSince(p *state.Problem) int64 {
 }
 
 func nodeProblem(n *state.Node, c state.Condition) state.Problem {
-	p := describe(state.ProblemNode, nodeSubject(n), c)
+	p := describe(state.ProblemNode, status.NodeSubject(n), c)
 	stopsAllocations := slices.Contains(condition.KindOf(c.Code).Causes, state.ProblemFailing)
 	if stopsAllocations && n.Drain == nil {
 		p.Suggestions = []state.Suggested{

@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 )
 
 // checkDuplicates reports the nodes whose data directory was or may have been copied, whatever their status.
@@ -39,7 +40,7 @@ func (o *overview) awaitsCloneCheck(id string) bool {
 // machineSubject returns the node with an ID, or else the server.
 func (o *overview) machineSubject(id string) state.Subject {
 	if n := o.snap.Node(id); n != nil {
-		return nodeSubject(n)
+		return status.NodeSubject(n)
 	}
 
 	subject := state.Subject{Type: "server", ID: id, Name: id}

@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/condition"
 )
 
-// maxImageWarnings limits the jobs that each kind of warning reports.
+// maxImageWarnings limits the jobs that are reported for unverified images.
 const maxImageWarnings = 20
 
 // checkImages reports the jobs that run from invalid or unverified images.
@@ -38,22 +37,6 @@ func (o *overview) checkImages() {
 	}
 }
 
-// checkImageUpdates warns of the jobs that set newer_images = "auto" and cannot be updated.
-func (o *overview) checkImageUpdates() {
-	warnings := 0
-	for j := range o.snap.Jobs() {
-		if !j.UpdatesImages() || !o.visible(j.Namespace) || warnings == maxImageWarnings {
-			continue
-		}
-		if why := images.UpdateObstacle(o.snap, j, o.out.Now); why != "" {
-			warnings++
-			o.warn(state.Problem{
-				Kind: state.ProblemRegistry, Subject: subjectOf(j), What: "job is not updated automatically", Why: why,
-			})
-		}
-	}
-}
-
 // imageProblems returns a problem for each job with a running allocation that a node's condition names.
 func (o *overview) imageProblems(code state.ConditionCode) (problems []state.Problem) {
 	kind, reported := condition.KindOf(code), map[state.Subject]bool{}
@@ -78,24 +61,4 @@ func (o *overview) imageProblems(code state.ConditionCode) (problems []state.Pro
 		}
 	}
 	return problems
-}
-
-// checkRegistryLogins reports logins that cannot be decrypted.
-func (o *overview) checkRegistryLogins() {
-	for l := range o.snap.RegistryLogins("*") {
-		if o.visible(l.Namespace) && o.snap.DataKey(l.DataKey) == nil {
-			o.add(lockedLoginProblem(l))
-		}
-	}
-}
-
-func lockedLoginProblem(l *state.RegistryLogin) state.Problem {
-	login := "registry login --password-stdin --username " + wording.ShellQuote(l.Username)
-	return state.Problem{
-		Kind: state.ProblemRegistry, Subject: state.Subject{Type: "namespace", ID: l.Namespace, Name: l.Namespace},
-		What: "the login for registry " + l.Host + " cannot be decrypted",
-		Why: "It was restored from another cluster's snapshot without the recovery code, so private images cannot " +
-			"be pulled.",
-		Suggestions: []state.Suggested{{Text: "Log in again", Command: wording.Command(login, l.Namespace, l.Host)}},
-	}
 }

@@ -70,21 +70,3 @@ func TestImageConditionsAreReportedByJob(t *testing.T) {
 		},
 	})
 }
-
-func TestUnusableLoginsAreReported(t *testing.T) {
-	type reported struct{ problems, warnings int }
-	check := func(c *st.Cluster) reported {
-		o := newOverview(Input{Snap: c.Snapshot()})
-		o.out, o.visible = new(state.Overview), func(namespace string) bool { return namespace == "default" }
-		o.checkRegistryLogins()
-		return reported{len(o.out.Problems), len(o.out.Warnings)}
-	}
-	login := func(namespace, key string) st.Change {
-		return st.Row(&state.RegistryLogin{Namespace: namespace, Host: "ghcr.io", DataKey: key})
-	}
-
-	st.Check(t, st.Row(&state.DataKey{ID: "own"}), check, st.Cases[reported]{
-		{}:            {"usable": login("default", "own"), "hidden": login("other", "lost"), "no logins": nil},
-		{problems: 1}: {"without its key": login("default", "lost")},
-	})
-}

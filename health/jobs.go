@@ -70,7 +70,7 @@ func (o *overview) checkJob(j *state.Job) {
 	c.Failed += counts.unhealthy() - counts.absent
 	if counts.unplaced > 0 {
 		o.add(state.Problem{
-			Kind: state.ProblemUnplaced, Subject: subjectOf(j), Since: j.Blocked.Since, Count: counts.unplaced,
+			Kind: state.ProblemUnplaced, Subject: status.JobSubject(j), Since: j.Blocked.Since, Count: counts.unplaced,
 			What: countPhrase(counts.unplaced, counts.wanted, "cannot be placed", "cannot be placed"),
 			Why:  wording.Sentence(j.Blocked.Reason),
 		})
@@ -79,7 +79,7 @@ func (o *overview) checkJob(j *state.Job) {
 		o.add(o.stopProblem(j, counts.stuck))
 	}
 	if counts.unhealthy()+counts.canaries > 0 && o.isLatestRun(j) {
-		o.affected[subjectOf(j)] = counts.affected
+		o.affected[status.JobSubject(j)] = counts.affected
 		o.add(o.failingProblem(j, &counts))
 	}
 	o.warnOfSlowUpdate(j, counts.slow)
@@ -94,7 +94,7 @@ func (o *overview) rolloutCause(j *state.Job) string {
 	unhealthy := func(a *state.Alloc) bool {
 		return a.JobVersion == j.Version && a.Health == state.HealthUnhealthy && !o.lost[a.NodeID]
 	}
-	affected := o.affected[subjectOf(j)]
+	affected := o.affected[status.JobSubject(j)]
 	onReadyNode := func(a *state.Alloc) bool { return !o.lost[a.NodeID] }
 
 	if slices.ContainsFunc(slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID)), unhealthy) {
@@ -102,17 +102,17 @@ func (o *overview) rolloutCause(j *state.Job) string {
 			return "" // the version is at fault, whatever else the job lacks
 		}
 	} else if j.Blocked != nil && len(j.Blocked.Groups) > 0 {
-		return problemID(state.ProblemUnplaced, subjectOf(j))
+		return problemID(state.ProblemUnplaced, status.JobSubject(j))
 	}
-	return problemID(state.ProblemFailing, subjectOf(j))
+	return problemID(state.ProblemFailing, status.JobSubject(j))
 }
 
 // causeInGroup returns the ID of the problem that a job has if a group's allocations are missing or do not work.
 func causeInGroup(j *state.Job, group string) string {
 	if j.Blocked != nil && j.Blocked.Groups[group] > 0 {
-		return problemID(state.ProblemUnplaced, subjectOf(j))
+		return problemID(state.ProblemUnplaced, status.JobSubject(j))
 	}
-	return problemID(state.ProblemFailing, subjectOf(j))
+	return problemID(state.ProblemFailing, status.JobSubject(j))
 }
 
 // nodesOf returns the nodes of allocations that have a problem. One that is still starting in place of a lost or failed
@@ -422,7 +422,7 @@ func (o *overview) checkResizes(j *state.Job) {
 	if o.snap.AllocsUnsettled(order.KeyOf(j)) == 0 {
 		return
 	}
-	p := state.Problem{Kind: state.ProblemResize, Subject: subjectOf(j)}
+	p := state.Problem{Kind: state.ProblemResize, Subject: status.JobSubject(j)}
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
 		if !a.Resizing() || !a.IsToRun() || o.status(a) != state.ClientRunning ||
 			a.ResizeError() == "" && o.within(a.DesiredTime, startGrace) {
@@ -458,7 +458,7 @@ func (o *overview) checkSleeping(j *state.Job) {
 	for _, group := range slices.Sorted(maps.Keys(reasons)) {
 		o.sleeping[len(o.out.Problems)] = group
 		o.add(state.Problem{
-			Kind: state.ProblemScaling, Subject: subjectOf(j), Why: reasons[group],
+			Kind: state.ProblemScaling, Subject: status.JobSubject(j), Why: reasons[group],
 			What: fmt.Sprintf("group %s is sleeping and has no node to wake on", group),
 			Suggestions: []state.Suggested{{
 				Text:    "Make a node eligible that meets its constraints and has its volumes",

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 )
 
 const (
@@ -37,7 +38,7 @@ func (o *overview) warnOfLastEndpoints(j *state.Job, counts *jobCounts) {
 
 	a := counts.busy[0]
 	p := state.Problem{
-		Kind: state.ProblemService, Subject: subjectOf(j), Since: a.ClientModifyTime, Count: len(counts.busy),
+		Kind: state.ProblemService, Subject: status.JobSubject(j), Since: a.ClientModifyTime, Count: len(counts.busy),
 		AllocID: a.ID, What: countPhrase(len(counts.busy), counts.wanted,
 			"is slow or flapping, but keeps its traffic", "are slow or flapping, but keep their traffic"),
 		Suggestions: []state.Suggested{{

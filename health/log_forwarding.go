@@ -5,6 +5,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 )
 
 // checkLogForwarding reports one problem for all nodes that cannot forward task logs, with the oldest error.
@@ -20,7 +21,7 @@ func (o *overview) checkLogForwarding() {
 			if len(ids) == 0 || c.Since < oldest.Since {
 				oldest = c
 			}
-			ids, nodes[n.ID] = append(ids, n.ID), nodeSubject(n)
+			ids, nodes[n.ID] = append(ids, n.ID), status.NodeSubject(n)
 		}
 	}
 	if len(ids) == 0 {
@@ -28,7 +29,7 @@ func (o *overview) checkLogForwarding() {
 	}
 
 	oldest.Message = fmt.Sprintf("on %s: %s", machineNames(ids, nodes), oldest.Message)
-	p := describe(state.ProblemNode, clusterSubject(), oldest)
+	p := describe(state.ProblemNode, status.ClusterSubject(), oldest)
 	p.What, p.NodeIDs = "task logs are not being forwarded", ids
 	p.Suggestions = []state.Suggested{
 		{Text: "View the destination", Command: wording.Command("operator logs get-config", "")},

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/drover-io/drover/apply/git/stacksource"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status"
@@ -16,7 +17,7 @@ const tailLines = 6
 
 // failingProblem describes the allocations of a job that crash, have failed or are not ready.
 func (o *overview) failingProblem(j *state.Job, counts *jobCounts) state.Problem {
-	p := state.Problem{Kind: state.ProblemFailing, Subject: subjectOf(j), Since: counts.since,
+	p := state.Problem{Kind: state.ProblemFailing, Subject: status.JobSubject(j), Since: counts.since,
 		Count: counts.unhealthy()}
 	singular, plural := "is not ready", "are not ready"
 	switch {
@@ -186,7 +187,8 @@ func decisiveEvent(events []state.TaskEvent) state.TaskEvent {
 func (o *overview) stopProblem(j *state.Job, stuck []*state.Alloc) state.Problem {
 	a := slices.MinFunc(stuck, func(a, b *state.Alloc) int { return cmp.Compare(a.DesiredTime, b.DesiredTime) })
 	p := state.Problem{
-		Kind: state.ProblemStop, Subject: subjectOf(j), Count: len(stuck), AllocID: a.ID, NodeIDs: o.nodesOf(stuck),
+		Kind: state.ProblemStop, Subject: status.JobSubject(j), Count: len(stuck),
+		AllocID: a.ID, NodeIDs: o.nodesOf(stuck),
 		Since: cmp.Or(a.DesiredTime, a.ClientModifyTime), What: "1 allocation cannot stop",
 		Why:         fmt.Sprintf("Node %s has not confirmed that %s has stopped.", a.NodeName, a.Name),
 		Suggestions: []state.Suggested{{Text: "View the task events", Command: allocCommand("status", a)}},
@@ -252,6 +254,10 @@ func countPhrase(n, total int, singular, plural string) string {
 	return fmt.Sprintf("%d of %d allocations %s", n, total, plural)
 }
 
-func subjectOf(j *state.Job) state.Subject {
-	return state.Subject{Type: "job", ID: j.ID, Name: j.Name, Namespace: j.Namespace}
+// ofCommit returns what follows the number of a job's version in a problem: the commit that created it, if any.
+func (o *overview) ofCommit(j *state.Job, version uint64) string {
+	if commit := stacksource.CommitOf(o.snap, j, version); commit != "" {
+		return " (commit " + stacksource.Short(commit) + ")"
+	}
+	return ""
 }

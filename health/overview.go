@@ -8,11 +8,15 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/apply/git/stacksource"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/network/sites"
+	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
+	"github.com/drover-io/drover/upgrade"
 	"github.com/drover-io/drover/volumes/csi/csiplan"
 )
 
@@ -99,10 +103,9 @@ func (in Input) Overview(
 	o.checkSites()
 	o.checkTransport()
 	o.checkJobs()
-	o.checkSources()
+	o.include(stacksource.Problems(snap, o.now, visible))
 	o.checkQuotas()
-	o.checkRegistryLogins()
-	o.checkImageUpdates()
+	o.include(images.Problems(snap, o.out.Now, visible))
 	o.checkPoolVolumes()
 	o.checkVolumeNames()
 	o.checkRoutes()
@@ -113,10 +116,9 @@ func (in Input) Overview(
 	o.checkConditions()
 	o.checkPaths()
 	o.checkSiteNames()
-	o.checkUpgrade()
-	o.checkOldAgents()
+	o.include(upgrade.Problems(snap, o.out.Now, visible))
 	o.checkOutdatedHelpers()
-	o.checkRegions()
+	o.include(regions.Problems(snap, visible))
 	o.out.Problems = slices.Concat(o.out.Problems, csiplan.Problems(snap, visible), extra)
 
 	o.linkCauses()
@@ -142,8 +144,6 @@ func omitted(all, listed []state.Problem) (rest []state.Problem) {
 	return rest
 }
 
-func clusterSubject() state.Subject { return state.Subject{Type: "cluster", Name: "Cluster"} }
-
 func serverSubject(s state.ServerHealth) state.Subject {
 	return state.Subject{Type: "server", ID: s.ID, Name: s.Name}
 }
@@ -164,12 +164,22 @@ func (o *overview) warn(p state.Problem) {
 	o.out.Warnings = append(o.out.Warnings, p)
 }
 
+// include adds what the package of another subject has found.
+func (o *overview) include(problems, warnings []state.Problem) {
+	for _, p := range problems {
+		o.add(p)
+	}
+	for _, p := range warnings {
+		o.warn(p)
+	}
+}
+
 // checkServers reports problems with the servers.
 func (o *overview) checkServers() {
 	c := &o.out.Cluster
 	if c.Leader == "" {
 		o.add(state.Problem{
-			Kind: state.ProblemNoLeader, Subject: clusterSubject(), NodeIDs: logsWithoutQuorum(c),
+			Kind: state.ProblemNoLeader, Subject: status.ClusterSubject(), NodeIDs: logsWithoutQuorum(c),
 			What: "no leader is elected",
 			Why: fmt.Sprintf("%s A quorum of %d of %d servers must be reachable.", o.effectOfNoLeader(),
 				c.Voters/2+1, c.Voters),
@@ -193,7 +203,7 @@ func (o *overview) checkServers() {
 	}
 	for _, reason := range c.Held {
 		o.add(state.Problem{
-			Kind: state.ProblemHeld, Subject: clusterSubject(),
+			Kind: state.ProblemHeld, Subject: status.ClusterSubject(),
 			What: "too many nodes are unreachable; rescheduling is paused", Why: reason,
 			Suggestions: []state.Suggested{{Text: "If these nodes have failed permanently, allow rescheduling",
 				Command: "drover operator evictions allow"}},
@@ -266,7 +276,7 @@ func failureTolerance(nodes []state.Amount, all state.Amount) int {
 // reportLostNode reports a node that is down or unreachable.
 func (o *overview) reportLostNode(n *state.Node) {
 	p := state.Problem{
-		Kind: state.ProblemNode, Subject: nodeSubject(n),
+		Kind: state.ProblemNode, Subject: status.NodeSubject(n),
 		Since: n.StatusUpdatedAt, Why: wording.Sentence(n.StatusDescription), What: "node is down",
 		Suggestions: []state.Suggested{o.suggestRemoval(n.ID, n.Name)},
 	}
@@ -326,7 +336,7 @@ func (o *overview) checkRollout(j *state.Job) {
 	if !r.Ended() {
 		o.out.Rollouts = append(o.out.Rollouts, state.JobRef{Namespace: j.Namespace, ID: j.ID})
 	}
-	p := state.Problem{Subject: subjectOf(j), Since: j.SubmitTime}
+	p := state.Problem{Subject: status.JobSubject(j), Since: j.SubmitTime}
 	advise := func(text, verb string) {
 		p.Suggestions = []state.Suggested{{Text: text, Command: wording.Command(verb, j.Namespace, j.ID)}}
 	}

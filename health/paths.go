@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/condition"
 )
 
@@ -25,9 +26,9 @@ func (o *overview) checkPaths() {
 		if n.Status != state.NodeStatusReady {
 			continue
 		}
-		agents[n.ID] = nodeSubject(n)
+		agents[n.ID] = status.NodeSubject(n)
 		if n.PodsWork() {
-			withPods[n.ID] = nodeSubject(n)
+			withPods[n.ID] = status.NodeSubject(n)
 		}
 		if len(n.Conditions) > 0 {
 			betweenSites := func(c state.Condition) bool { return o.sites.Covers(n, c) }
@@ -109,7 +110,7 @@ func pathProblems(
 	if noneWorks {
 		all.machines = slices.Collect(maps.Keys(machines))
 	}
-	p := all.problem(clusterSubject())
+	p := all.problem(status.ClusterSubject())
 	p.What = fmt.Sprintf("%s is failing on %s", network, machineNames(all.machines, machines))
 	return []state.Problem{p}
 }
@@ -223,7 +224,7 @@ func (o *overview) routeProblem(r *state.IngressRoute, f pathFault, paths []stat
 	nodes := map[string]state.Subject{}
 	for _, id := range slices.Concat(nodeIDs, f.machines) {
 		if n := o.snap.Node(id); n != nil {
-			nodes[id] = nodeSubject(n)
+			nodes[id] = status.NodeSubject(n)
 		}
 	}
 	f.Message = fmt.Sprintf("%s, from %s to the allocations on %s: %s",

@@ -18,7 +18,7 @@ func (o *overview) checkPreparations(j *state.Job) {
 	}
 
 	o.add(state.Problem{
-		Kind: state.ProblemRollout, Subject: subjectOf(j), Since: j.SubmitTime, NodeIDs: []string{row.NodeID},
+		Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: j.SubmitTime, NodeIDs: []string{row.NodeID},
 		What: fmt.Sprintf("version %d cannot start, so the old allocations keep running", row.JobVersion),
 		Why:  wording.Sentence(status.DescribePreparation(o.snap, row)),
 		Suggestions: []state.Suggested{{
@@ -41,7 +41,7 @@ func (o *overview) checkRestarts(j *state.Job) {
 		return
 	}
 
-	p := state.Problem{Kind: state.ProblemRestart, Subject: subjectOf(j)}
+	p := state.Problem{Kind: state.ProblemRestart, Subject: status.JobSubject(j)}
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
 		if reason := a.RestartError(); reason != "" && o.snap.Live(a) {
 			p.Count++
@@ -59,7 +59,7 @@ func (o *overview) checkRestarts(j *state.Job) {
 
 // hasProblem reports whether the job that is being checked has a problem of a kind.
 func (o *overview) hasProblem(kind string, j *state.Job) bool {
-	for i := len(o.out.Problems) - 1; i >= 0 && o.out.Problems[i].Subject == subjectOf(j); i-- {
+	for i := len(o.out.Problems) - 1; i >= 0 && o.out.Problems[i].Subject == status.JobSubject(j); i-- {
 		if o.out.Problems[i].Kind == kind {
 			return true
 		}

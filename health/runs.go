@@ -61,7 +61,7 @@ func (o *overview) checkInterruptedRun(j *state.Job) {
 		status.Stopped:   "An allocation was stopped before it had finished, and its node takes no new work.",
 	}[how]
 	o.add(state.Problem{
-		Kind: state.ProblemFailing, Subject: subjectOf(run), What: "the run " + string(how), Why: why,
+		Kind: state.ProblemFailing, Subject: status.JobSubject(run), What: "the run " + string(how), Why: why,
 		Since: status.FinishedAt(o.snap, run),
 		Suggestions: []state.Suggested{
 			{Text: "View the logs", Command: wording.Command("logs", run.Namespace, run.ID)},
@@ -80,7 +80,9 @@ func (o *overview) checkMissedRun(j *state.Job) {
 		return
 	}
 
-	p := state.Problem{Kind: state.ProblemFailing, Subject: subjectOf(j), What: "a scheduled run has not started"}
+	p := state.Problem{
+		Kind: state.ProblemFailing, Subject: status.JobSubject(j), What: "a scheduled run has not started",
+	}
 	grace, reason := status.LaunchGrace, "the leader has not launched it"
 	if j.Periodic.Overlap == state.OverlapReplace {
 		grace = batchStartGrace // the previous run has to stop first
@@ -135,7 +137,7 @@ func (o *overview) checkEarlyRuns(j *state.Job) {
 		why += fmt.Sprintf(" The schedule continues at %s UTC.", next.UTC().Format(time.DateTime))
 	}
 	o.warn(state.Problem{
-		Kind: state.ProblemFailing, Subject: subjectOf(j),
+		Kind: state.ProblemFailing, Subject: status.JobSubject(j),
 		What: "the next scheduled run has already taken place", Why: why,
 	})
 }
@@ -148,7 +150,7 @@ func (o *overview) checkOmittedRun(j *state.Job) {
 	}
 
 	o.warn(state.Problem{
-		Kind: state.ProblemFailing, Subject: subjectOf(j), What: "a scheduled run may be missing",
+		Kind: state.ProblemFailing, Subject: status.JobSubject(j), What: "a scheduled run may be missing",
 		Why: fmt.Sprintf("After a restore or a jump of the date, the cluster cannot tell whether the run of %s UTC "+
 			"is still needed, and skips it.", slot.UTC().Format(time.DateTime)),
 		Suggestions: []state.Suggested{{Text: "If needed, start a run", Command: jobCommand("periodic force", j)}},

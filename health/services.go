@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 )
 
@@ -89,7 +90,7 @@ func (o *overview) checkNodeIngress() {
 			return !a.TerminalClient() && slices.ContainsFunc(a.Ports, replaces)
 		}) {
 			o.add(state.Problem{
-				Kind: state.ProblemService, Subject: nodeSubject(n),
+				Kind: state.ProblemService, Subject: status.NodeSubject(n),
 				What: "ingress is not serving all routes", Why: wording.Sentence(reason),
 				Condition: state.ConditionIngressFailing,
 			})
@@ -129,7 +130,7 @@ func (o *overview) checkServices(j *state.Job, counts *jobCounts) {
 	if why := o.snap.UnregisteredService(j); why != "" {
 		o.add(state.Problem{
 			Kind: state.ProblemService, Since: j.SubmitTime, What: "a service is not registered", Why: why,
-			Subject: subjectOf(j),
+			Subject: status.JobSubject(j),
 			Suggestions: []state.Suggested{{
 				Text: "View the job's service names", Command: jobCommand("inspect", j),
 			}},
@@ -189,7 +190,7 @@ func (o *overview) checkService(cause string, subject state.Subject, row *state.
 
 	failovers := regions.ActiveFailovers(o.snap, state.ServiceKey{Namespace: row.Namespace, Name: row.Name})
 	if len(failovers) > 0 {
-		p.Why += " " + describeFailovers(failovers)
+		p.Why += " " + regions.DescribeFailovers(failovers)
 	} else if len(rules) > 0 {
 		p.Why += " Requests are failing for " + strings.Join(rules[:min(len(rules), maxNamed)], ", ") + "."
 	}

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
+	"github.com/drover-io/drover/status"
 )
 
 // checkSiteNames reports the signs that separate networks share the name of a site. A join cannot detect that while the
@@ -94,8 +96,8 @@ func (o *overview) checkUnregistered() {
 
 	slices.Sort(names)
 	o.warn(state.Problem{
-		Kind: state.ProblemNode, Subject: clusterSubject(),
-		What: "machines have joined, but are not registered: " + joinNames(names),
+		Kind: state.ProblemNode, Subject: status.ClusterSubject(),
+		What: "machines have joined, but are not registered: " + wording.FirstNames(names, maxNamed),
 		Why:  "Check that their agents are running. An agent logs why the servers refuse its registration.",
 		Suggestions: []state.Suggested{
 			{Text: "If " + o.snap.TrustedNode(id).Name + " is gone, remove it", Command: "drover node remove " + id},

@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
+	"github.com/drover-io/drover/status"
 )
 
 func (o *overview) severalSites() bool { return len(o.sites.Sites) > 1 }
@@ -170,7 +171,7 @@ func (o *overview) noRelayProblem([]state.SitePath) state.Problem {
 		isServer := slices.ContainsFunc(o.out.Cluster.Servers, func(s state.ServerHealth) bool { return s.ID == n.ID })
 		switch approved := n.Relay || isServer; {
 		case usable && approved && o.lost[n.ID]:
-			p.Cause = problemID(state.ProblemNode, nodeSubject(n))
+			p.Cause = problemID(state.ProblemNode, status.NodeSubject(n))
 		case usable && !approved && n.Impairment() == "":
 			p.Suggestions = []state.Suggested{{
 				Text:    "Approve a worker, which can then read and forge this traffic",
@@ -230,6 +231,6 @@ func (o *overview) packetLossProblem(paths []state.SitePath) state.Problem {
 
 	p.Why = fmt.Sprintf("Probes fail from %s. Services use other endpoints where possible. Allow %d/udp to %s in the "+
 		"firewalls of these nodes and sites, and check the links for packet loss.",
-		joinNames(failing), state.EncryptedOverlayPort, joinNames(public))
+		wording.FirstNames(failing, maxNamed), state.EncryptedOverlayPort, wording.FirstNames(public, maxNamed))
 	return p
 }

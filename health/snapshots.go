@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 )
 
 // checkSnapshots reports a deployment that waits for a snapshot that keeps failing.
@@ -21,8 +22,9 @@ func (o *overview) checkSnapshots(j *state.Job) {
 
 		_, name := state.SplitVolumeKey(u.Volume)
 		o.add(state.Problem{
-			Kind: state.ProblemRollout, Subject: subjectOf(j), Since: u.FailingSince, Why: wording.Sentence(u.Error),
+			Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: u.FailingSince,
 			What: fmt.Sprintf("version %d waits for a snapshot of volume %q", j.Version, name),
+			Why:  wording.Sentence(u.Error),
 			Suggestions: []state.Suggested{
 				{Text: "See the volume", Command: wording.Command("volume status", j.Namespace, name)},
 			},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 )
 
 const setNetworkCommand = "drover operator network set-config"
@@ -75,7 +76,7 @@ func (o *overview) checkEncryption(nodes []*state.Node) {
 
 func encryptionLostProblem(n *state.Node) state.Problem {
 	return state.Problem{
-		Kind: state.ProblemEncryption, Subject: nodeSubject(n),
+		Kind: state.ProblemEncryption, Subject: status.NodeSubject(n),
 		What:      "node can no longer encrypt pod network traffic",
 		Condition: state.ConditionEncryptionFailing,
 		Why: wording.Sentence(n.Attributes[state.AttrUnencrypted]) +
@@ -99,17 +100,9 @@ func describeUnencrypted(nodes []*state.Node) string {
 		names[reason] = append(names[reason], n.Name)
 	}
 	for _, reason := range reasons[:min(len(reasons), maxNamed)] {
-		out = append(out, wording.Sentence("on "+joinNames(names[reason])+", "+reason))
+		out = append(out, wording.Sentence("on "+wording.FirstNames(names[reason], maxNamed)+", "+reason))
 	}
 	return strings.Join(out, " ")
-}
-
-// joinNames lists at most maxNamed names and counts the rest.
-func joinNames(names []string) string {
-	if more := len(names) - maxNamed; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
-	}
-	return strings.Join(names, ", ")
 }
 
 // checkPathMTU reports one problem for all paths that drop full-size packets, with the MTU that works on all of them.
@@ -131,7 +124,7 @@ func (o *overview) checkPathMTU(nodes []*state.Node) {
 		Kind: state.ProblemMTU, Subject: podNetworkSubject(), What: "full-size packets are dropped between nodes",
 		Condition: state.ConditionPathMTUTooLow,
 		Why: fmt.Sprintf("Small packets arrive and large ones do not, so connections open and then hang: %s. "+
-			"Packets of up to %d bytes arrive.", joinNames(paths), works),
+			"Packets of up to %d bytes arrive.", wording.FirstNames(paths, maxNamed), works),
 		Suggestions: []state.Suggested{{Text: "Fix the network path, or lower the MTU",
 			Command: fmt.Sprintf("%s --mtu %d", setNetworkCommand, works)}},
 	})

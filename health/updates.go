@@ -50,7 +50,7 @@ func (o *overview) warnOfSlowUpdate(j *state.Job, slow []*state.Alloc) {
 
 	a := slow[0]
 	p := state.Problem{
-		Kind: state.ProblemRollout, Subject: subjectOf(j), Since: a.CreateTime, Count: len(slow), AllocID: a.ID,
+		Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: a.CreateTime, Count: len(slow), AllocID: a.ID,
 		What: fmt.Sprintf("version %d is not ready yet", j.Version),
 	}
 	p.Why, p.Tail = o.diagnose(a, condNotReady)
@@ -67,7 +67,7 @@ func (o *overview) warnOfRollback(j *state.Job) {
 	o.rollbacks++
 
 	p := state.Problem{
-		Kind: state.ProblemRollout, Subject: subjectOf(j), Since: j.SubmitTime, Why: wording.Sentence(j.Reason),
+		Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: j.SubmitTime, Why: wording.Sentence(j.Reason),
 		What:        fmt.Sprintf("version %d%s failed and was rolled back", j.Version-1, o.ofCommit(j, j.Version-1)),
 		Suggestions: []state.Suggested{{Text: "Compare the versions", Command: jobCommand("history --diff", j)}},
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 )
 
@@ -153,7 +154,7 @@ func variableProblem(j *state.Job, d *delivery) state.Problem {
 	slices.Sort(d.paths)
 	paths := slices.Compact(d.paths)
 	p := state.Problem{
-		Kind: state.ProblemVariable, Subject: subjectOf(j), Since: d.progress, Count: len(d.stale),
+		Kind: state.ProblemVariable, Subject: status.JobSubject(j), Since: d.progress, Count: len(d.stale),
 		AllocID: d.stale[0].ID,
 		Why: "The update is stalled: it is waiting for the group's other allocations to become healthy and " +
 			"for their nodes to respond.",

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/volumes/imagevolume"
 )
 
@@ -34,7 +35,7 @@ func isPublicWebPort(p state.AllocPort) bool {
 
 func (o *overview) warnOfTakenWebPort(j *state.Job, a *state.Alloc, port int) {
 	o.warn(state.Problem{
-		Kind: state.ProblemService, Subject: subjectOf(j), What: "a Compose service has a port of the ingress",
+		Kind: state.ProblemService, Subject: status.JobSubject(j), What: "a Compose service has a port of the ingress",
 		Why: fmt.Sprintf("Service %s publishes port %d, so requests to that port of %s reach no route of the ingress. "+
 			"A Traefik container cannot read the labels of other services. Remove the service, publish another "+
 			"port, or point DNS at other nodes.", a.TaskGroup, port, a.NodeName),

@@ -1,6 +1,7 @@
 package wording
 
 import (
+	"fmt"
 	"strings"
 	"time"
 	"unicode"
@@ -33,4 +34,12 @@ func Duration(d time.Duration) string {
 		}
 	}
 	return text
+}
+
+// FirstNames lists at most limit names and counts the rest, as in "a, b, c and 2 more".
+func FirstNames(names []string, limit int) string {
+	if more := len(names) - limit; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), more)
+	}
+	return strings.Join(names, ", ")
 }

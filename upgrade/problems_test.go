@@ -1,4 +1,4 @@
-package health
+package upgrade
 
 import (
 	"testing"
@@ -9,26 +9,21 @@ import (
 	"github.com/drover-io/drover/state/feature"
 )
 
-// outcomeOf returns what a check reports: "problem", "warning" or "".
-func outcomeOf(check func(*overview)) func(*st.Cluster) string {
-	return func(c *st.Cluster) string {
-		o := newOverview(Input{Snap: c.Snapshot(), Now: c.Now})
-		o.out, o.visible = &state.Overview{}, func(string) bool { return true }
-		check(o)
-
-		switch {
-		case len(o.out.Problems) > 0:
-			return "problem"
-		case len(o.out.Warnings) > 0:
-			return "warning"
-		}
-		return ""
+// outcomeOf returns what a check has reported: "problem", "warning" or "".
+func outcomeOf(problems, warnings []state.Problem) string {
+	switch {
+	case len(problems) > 0:
+		return "problem"
+	case len(warnings) > 0:
+		return "warning"
 	}
+	return ""
 }
 
 func TestOldAgents(t *testing.T) {
+	outcome := func(c *st.Cluster) string { return outcomeOf(checkOldAgents(c.Snapshot())) }
 	old := func(c *st.Cluster) { c.Node("b").Level = feature.MinLevel - 1 }
-	st.Check(t, old, outcomeOf((*overview).checkOldAgents), st.Cases[string]{
+	st.Check(t, old, outcome, st.Cases[string]{
 		"problem": {"running": func(*st.Cluster) {}},
 		"warning": {"down": func(c *st.Cluster) { c.Node("b").Status = state.NodeStatusDown }},
 		"":        {"upgraded": func(c *st.Cluster) { c.Node("b").Level = feature.MinLevel }},
@@ -36,13 +31,17 @@ func TestOldAgents(t *testing.T) {
 }
 
 func TestExpiringSnapshots(t *testing.T) {
+	outcome := func(c *st.Cluster) string {
+		snap := c.Snapshot()
+		return outcomeOf(nil, expiringSnapshots(snap, snap.Date(c.Now), func(string) bool { return true }))
+	}
 	expiring := func(c *st.Cluster) {
 		c.Level = feature.DefaultSnapshots - 1
 		c.Job.Rollout = &state.Rollout{Snapshots: []state.UpdateSnapshot{
 			{Volume: "data", Name: "update", ID: "1", Time: c.Now - int64(state.UpdateSnapshotAge+time.Hour)},
 		}}
 	}
-	st.Check(t, expiring, outcomeOf((*overview).checkExpiringSnapshots), st.Cases[string]{
+	st.Check(t, expiring, outcome, st.Cases[string]{
 		"warning": {"older than a week": func(*st.Cluster) {}},
 		"": {
 			"recent":    func(c *st.Cluster) { c.Job.Rollout.Snapshots[0].Time += int64(2 * time.Hour) },

@@ -1,10 +1,9 @@
-package health
+package stacksource
 
 import (
 	"fmt"
 	"strings"
 
-	"github.com/drover-io/drover/apply/git/stacksource"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -14,21 +13,22 @@ const (
 	maxSourceWarnings = 20
 	// maxSourceError limits an error in a problem, in characters. `drover stack status` shows all of it.
 	maxSourceError = 600
+	// maxDrift limits the differences from a commit that one warning lists.
+	maxDrift = 3
 )
 
-// checkSources reports the stacks that follow Git and do not run its newest commit.
-func (o *overview) checkSources() {
-	var warnings []state.Problem
-	for src := range o.snap.StackSources("*") {
-		if o.visible(src.Namespace) {
-			o.checkSource(src)
-			warnings = append(warnings, o.sourceWarnings(src)...)
+// Problems reports the visible stacks that follow Git and do not run its newest commit. now and the times in the
+// result are cluster times.
+func Problems(
+	snap *state.Snapshot, now int64, visible func(namespace string,
+	) bool) (problems, warnings []state.Problem) {
+	for src := range snap.StackSources("*") {
+		if visible(src.Namespace) {
+			problems = append(problems, sourceProblems(src, now)...)
+			warnings = append(warnings, sourceWarnings(snap, src)...)
 		}
 	}
-
-	for _, p := range warnings[:min(len(warnings), maxSourceWarnings)] {
-		o.warn(p)
-	}
+	return problems, warnings[:min(len(warnings), maxSourceWarnings)]
 }
 
 func sourceProblem(src *state.StackSource, what, why, advice, verb string) state.Problem {
@@ -48,12 +48,12 @@ func oneSentence(text string) string {
 	return wording.Sentence(fmt.Sprintf("%.*s", maxSourceError, strings.Join(strings.Fields(text), " ")))
 }
 
-func (o *overview) checkSource(src *state.StackSource) {
-	if stacksource.RunFailed(src) {
+func sourceProblems(src *state.StackSource, now int64) (problems []state.Problem) {
+	if RunFailed(src) {
 		run := src.LastRun
-		what := "commit " + stacksource.Short(run.Commit) + " was not applied"
+		what := "commit " + Short(run.Commit) + " was not applied"
 		if run.Applied {
-			what = "commit " + stacksource.Short(run.Commit) + " was applied with an error"
+			what = "commit " + Short(run.Commit) + " was applied with an error"
 		}
 		p := sourceProblem(src, what, oneSentence(run.Error), "See the output of apply", "status")
 		p.Since = run.Time
@@ -61,22 +61,23 @@ func (o *overview) checkSource(src *state.StackSource) {
 			Text:    "If the cause was outside the repository and is fixed, try again",
 			Command: wording.Command("stack sync", src.Namespace, src.Name),
 		})
-		o.add(p)
+		problems = append(problems, p)
 	}
 
-	if stacksource.KeepsFailing(src, o.now) {
+	if KeepsFailing(src, now) {
 		f := src.Failure
 		what := "cannot sync with its Git repository"
 		if f.Commit != "" {
-			what = "commit " + stacksource.Short(f.Commit) + " cannot be applied yet"
+			what = "commit " + Short(f.Commit) + " cannot be applied yet"
 		}
 		p := sourceProblem(src, what, oneSentence(f.Error), "Once the cause is fixed, apply the newest commit", "sync")
 		p.Since = f.Since
-		o.add(p)
+		problems = append(problems, p)
 	}
+	return problems
 }
 
-func (o *overview) sourceWarnings(src *state.StackSource) (out []state.Problem) {
+func sourceWarnings(snap *state.Snapshot, src *state.StackSource) (out []state.Problem) {
 	if src.Paused != "" {
 		why := "New commits are not applied."
 		if src.Paused == state.SourcePausedByRestore {
@@ -85,17 +86,17 @@ func (o *overview) sourceWarnings(src *state.StackSource) (out []state.Problem) 
 		out = append(out, sourceProblem(src, "is paused", why, "Follow the repository again", "resume"))
 	}
 
-	if drift := stacksource.Drift(o.snap, src); len(drift) > 0 {
-		out = append(out, o.driftWarning(src, drift))
+	if drift := Drift(snap, src); len(drift) > 0 {
+		out = append(out, driftWarning(snap, src, drift))
 	}
 
 	if run := src.LastRun; run != nil && run.Applied && len(run.Warnings) > 0 {
-		out = append(out, sourceProblem(src, "commit "+stacksource.Short(run.Commit)+" was applied with warnings",
+		out = append(out, sourceProblem(src, "commit "+Short(run.Commit)+" was applied with warnings",
 			oneSentence(strings.Join(run.Warnings, "; ")), "See all warnings", "status"))
 	}
 
 	if r := src.Report; r != nil && r.Error != "" && src.Settings.CommitStatus {
-		out = append(out, sourceProblem(src, "the status of commit "+stacksource.Short(r.Commit)+" was not posted",
+		out = append(out, sourceProblem(src, "the status of commit "+Short(r.Commit)+" was not posted",
 			oneSentence(r.Error), "See the settings", "status"))
 	}
 	return out
@@ -103,29 +104,21 @@ func (o *overview) sourceWarnings(src *state.StackSource) (out []state.Problem) 
 
 // driftWarning reports how a stack differs from its commit. After a rollback, it does not recommend applying that
 // commit, which would repeat the failure or the migration.
-func (o *overview) driftWarning(src *state.StackSource, drift []string) state.Problem {
-	if more := len(drift) - maxNamed; more > 0 {
-		drift = append(drift[:maxNamed], fmt.Sprintf("and %d more", more))
+func driftWarning(snap *state.Snapshot, src *state.StackSource, drift []string) state.Problem {
+	if more := len(drift) - maxDrift; more > 0 {
+		drift = append(drift[:maxDrift], fmt.Sprintf("and %d more", more))
 	}
-	what := "differs from commit " + stacksource.Short(src.Applied.Commit)
+	what := "differs from commit " + Short(src.Applied.Commit)
 	why := wording.Sentence(strings.Join(drift, ", ")) + " The next change of the directory applies its files again."
 
-	running := stacksource.SubmittedCommit(o.snap, src)
+	running := SubmittedCommit(snap, src)
 	if running == "" || running == src.Applied.Commit {
 		return sourceProblem(src, what, why, "Apply the newest commit now", "sync")
 	}
 
-	why += " The stack has returned to commit " + stacksource.Short(running) + ", so fix the repository first."
+	why += " The stack has returned to commit " + Short(running) + ", so fix the repository first."
 	if src.Paused != "" {
 		return sourceProblem(src, what, why, "See the versions", "status")
 	}
 	return sourceProblem(src, what, why, "Until then, keep commits from being applied", "pause")
-}
-
-// ofCommit returns what follows the number of a job's version in a problem: the commit that created it, if any.
-func (o *overview) ofCommit(j *state.Job, version uint64) string {
-	if commit := stacksource.CommitOf(o.snap, j, version); commit != "" {
-		return " (commit " + stacksource.Short(commit) + ")"
-	}
-	return ""
 }

@@ -1,4 +1,4 @@
-package health
+package regions
 
 import (
 	"fmt"
@@ -6,60 +6,67 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/wording"
-	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/status"
 )
 
-// maxFailoverWarnings limits the services whose failover is reported.
-const maxFailoverWarnings = 20
+const (
+	// maxFailoverWarnings limits the services whose failover is reported.
+	maxFailoverWarnings = 20
+	// maxNamed limits the regions or failovers that one problem lists.
+	maxNamed = 3
+)
 
-// checkRegions reports the problems of a paired cluster, and the services that other regions serve.
-func (o *overview) checkRegions() {
-	if !o.snap.Paired() {
-		return
+// Problems reports the problems of a paired cluster, and warns of the visible services that other regions serve.
+func Problems(snap *state.Snapshot, visible func(namespace string) bool) (problems, warnings []state.Problem) {
+	if !snap.Paired() {
+		return nil, nil
 	}
 
-	for p := range o.snap.Peers() {
-		o.checkPeer(p)
+	for peer := range snap.Peers() {
+		if p, has := peerProblem(peer); has {
+			problems = append(problems, p)
+		}
 	}
 
+	reachesPeer := func(e state.NetExport) bool {
+		return slices.ContainsFunc(e.Regions, func(name string) bool { return snap.Peer(name) != nil })
+	}
 	exported := false
 	var services []state.ServiceKey
 	var jobs []*state.Job
-	for j := range o.snap.Jobs() {
+	for j := range snap.Jobs() {
 		exports, failovers := j.RegionPorts()
 		if len(exports)+len(failovers) > 0 {
 			jobs = append(jobs, j)
 		}
-		exported = exported || slices.ContainsFunc(exports, o.reachesPeer)
+		exported = exported || slices.ContainsFunc(exports, reachesPeer)
 		for _, f := range failovers {
 			services = append(services, f.Key())
 		}
 	}
 
-	o.checkAmbiguousPorts(jobs)
-	o.checkMismatchedExports(jobs)
-	if exported && len(regions.Gateways(o.snap)) == 0 {
-		o.add(state.Problem{
-			Kind: state.ProblemRegion, Subject: clusterSubject(), What: "exported services have no gateway",
+	problems = slices.Concat(problems, ambiguousPorts(snap, jobs, visible), mismatchedExports(snap, jobs, visible))
+	if exported && len(Gateways(snap)) == 0 {
+		problems = append(problems, state.Problem{
+			Kind: state.ProblemRegion, Subject: status.ClusterSubject(), What: "exported services have no gateway",
 			Why: fmt.Sprintf("Other regions cannot fail over to this one. A gateway is a ready node that "+
 				"can run containers and listen on TCP port %d. In a cluster with sites, it also needs a public "+
 				"address.", state.DefaultGatewayPort),
 		})
 	}
-	if len(services) > 0 {
-		slices.SortFunc(services, state.ServiceKey.Compare)
-		o.checkFailovers(slices.Compact(services))
-	}
+
+	slices.SortFunc(services, state.ServiceKey.Compare)
+	return problems, failoverWarnings(snap, slices.Compact(services), visible)
 }
 
-func (o *overview) checkAmbiguousPorts(jobs []*state.Job) {
-	for _, port := range o.snap.AmbiguousPorts(jobs) {
-		if !o.visible(port.Namespace) {
+func ambiguousPorts(snap *state.Snapshot, jobs []*state.Job, visible func(string) bool) (problems []state.Problem) {
+	for _, port := range snap.AmbiguousPorts(jobs) {
+		if !visible(port.Namespace) {
 			continue
 		}
 
-		o.add(state.Problem{
+		problems = append(problems, state.Problem{
 			Kind:    state.ProblemRegion,
 			Subject: state.Subject{Type: "service", ID: port.Name, Name: port.Name, Namespace: port.Namespace},
 			What:    "failover and export are disabled",
@@ -67,40 +74,38 @@ func (o *overview) checkAmbiguousPorts(jobs []*state.Job) {
 				"apart. Give one another name or another listen port.", port.Port),
 		})
 	}
+	return problems
 }
 
-func (o *overview) checkMismatchedExports(jobs []*state.Job) {
-	_, backends := o.snap.PortBackends(jobs)
+func mismatchedExports(snap *state.Snapshot, jobs []*state.Job, visible func(string) bool) (problems []state.Problem) {
+	_, backends := snap.PortBackends(jobs)
 	for _, j := range jobs {
 		_, failovers := j.RegionPorts()
 		for _, f := range failovers {
 			f.Backend = backends[f.ServicePort]
-			names := regions.Mismatches(o.snap, &f)
-			if len(names) == 0 || !o.visible(f.Namespace) {
+			names := Mismatches(snap, &f)
+			if len(names) == 0 || !visible(f.Namespace) {
 				continue
 			}
 
 			delete(backends, f.ServicePort) // one problem for each port
-			o.add(state.Problem{
+			problems = append(problems, state.Problem{
 				Kind:    state.ProblemRegion,
 				Subject: state.Subject{Type: "service", ID: f.Name, Name: f.Name, Namespace: f.Namespace},
-				What:    "failover to " + joinNames(names) + " is disabled",
+				What:    "failover to " + wording.FirstNames(names, maxNamed) + " is disabled",
 				Why: fmt.Sprintf("A different service block exports port %d there, and this region's routes would "+
 					"make it public. Use the same job, group and port label in both regions, or the same routes.",
 					f.Port),
 			})
 		}
 	}
+	return problems
 }
 
-func (o *overview) reachesPeer(e state.NetExport) bool {
-	return slices.ContainsFunc(e.Regions, func(name string) bool { return o.snap.Peer(name) != nil })
-}
-
-func (o *overview) checkPeer(peer *state.Peer) {
-	p := state.Problem{
+func peerProblem(peer *state.Peer) (p state.Problem, has bool) {
+	p = state.Problem{
 		Kind: state.ProblemRegion, Subject: state.Subject{Type: "region", ID: peer.Name, Name: peer.Name},
-		Why: withPeriod(wording.Sentence(peer.Message)),
+		Why: wording.Sentence(peer.Message),
 	}
 
 	switch peer.Status {
@@ -115,46 +120,48 @@ func (o *overview) checkPeer(peer *state.Peer) {
 			Text: "Or remove the peer", Command: wording.Command("region unpair", "", peer.Name),
 		}}
 	default:
-		return
+		return p, false
 	}
-	o.add(p)
+	return p, true
 }
 
-// checkFailovers adds warnings rather than problems, because a service may run only in another region on purpose.
-func (o *overview) checkFailovers(services []state.ServiceKey) {
-	warned := 0
+// failoverWarnings reports failovers as warnings, because a service may run only in another region on purpose.
+func failoverWarnings(
+	snap *state.Snapshot, services []state.ServiceKey, visible func(string) bool,
+) (warnings []state.Problem) {
 	for _, k := range services {
-		if !o.visible(k.Namespace) || warned == maxFailoverWarnings {
+		if !visible(k.Namespace) || len(warnings) == maxFailoverWarnings {
 			continue
 		}
 
-		active := regions.ActiveFailovers(o.snap, k)
+		active := ActiveFailovers(snap, k)
 		if len(active) == 0 {
 			continue
 		}
 
 		what := "service has no endpoints in any region"
-		if slices.ContainsFunc(active, func(f regions.Failover) bool { return f.Blocked || f.Doubtful }) {
+		if slices.ContainsFunc(active, func(f Failover) bool { return f.Blocked || f.Doubtful }) {
 			what = "service may not reach another region"
-		} else if slices.ContainsFunc(active, func(f regions.Failover) bool { return f.Region != "" }) {
+		} else if slices.ContainsFunc(active, func(f Failover) bool { return f.Region != "" }) {
 			what = "service fails over to another region"
-		} else if slices.ContainsFunc(active, func(f regions.Failover) bool { return f.Stranded }) {
+		} else if slices.ContainsFunc(active, func(f Failover) bool { return f.Stranded }) {
 			what = "service may have no reachable endpoints in any region"
 		}
 
-		warned++
-		o.warn(state.Problem{
+		warnings = append(warnings, state.Problem{
 			Kind:    state.ProblemFailover,
 			Subject: state.Subject{Type: "service", ID: k.Name, Name: k.Name, Namespace: k.Namespace},
-			What:    what, Why: describeFailovers(active),
+			What:    what, Why: DescribeFailovers(active),
 			Suggestions: []state.Suggested{{
 				Text: "View the service's allocations", Command: wording.Command("service why", k.Namespace, k.Name),
 			}},
 		})
 	}
+	return warnings
 }
 
-func describeFailovers(all []regions.Failover) string {
+// DescribeFailovers returns the text of a problem for the first few failovers.
+func DescribeFailovers(all []Failover) string {
 	var sentences []string
 	for _, f := range all[:min(len(all), maxNamed)] {
 		sentences = append(sentences, f.String())
