@@ -3,7 +3,6 @@ package proc
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -30,9 +29,12 @@ func ReadSample(pid int) (s Sample) {
 		system, _ := strconv.ParseInt(f[systemTime], 10, 64)
 		s.CPU = time.Duration(user+system) * clockTick
 	}
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is well formed
-	for _, path := range threads {
-		if f := statFields(path); len(f) > state {
+
+	// execinit imports this package, so it must do without path/filepath, which Go initializes late.
+	tasks := fmt.Sprintf("/proc/%d/task/", pid)
+	threads, _ := os.ReadDir(tasks) // empty if the process has exited
+	for _, thread := range threads {
+		if f := statFields(tasks + thread.Name() + "/stat"); len(f) > state {
 			s.Runnable = s.Runnable || f[state] == "R" || f[state] == "D"
 			s.Stopped = s.Stopped || f[state] == "T" || f[state] == "t"
 		}
