@@ -109,8 +109,16 @@ test-arm64: ## run a container job with the arm64 package under qemu
 race: ## run all tests except e2e with the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v /e2e)
 
-RACE_CORE = ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./metrics/usage \
-  ./api/peers ./health/alerts ./runtime/checks ./agent/node/... ./agent/server/... ./apiserver/... ./ingress/proxy
+RACE_CORE = ./agent/node ./agent/server ./api/peers ./consensus ./gossip \
+  ./apiserver ./apiserver/consul/catalog $(addprefix ./apiserver/internal/,listing openapi overload) \
+  ./apply ./apply/applications ./apply/git/gitleader ./apply/git/stacksource \
+  $(addprefix ./backup/,backupapi backupleader backupnode internal/livedir statesnap) \
+  ./images/imageleader ./images/imagenode ./images/pinning ./ingress ./ingress/acme ./ingress/proxy ./logs/... \
+  ./network $(addprefix ./network/,edge netleader netnode reach) \
+  ./runtime $(addprefix ./runtime/,artifacts checks fake internal/...) \
+  ./volumes $(addprefix ./volumes/,csi/csiapi csi/csileader dirvolume pool/poolleader pool/poolnode shares snapleader) \
+  ./auth/sso ./autoscale/load ./health/alerts ./metrics/usage ./nodes/liveness ./regions/regionleader \
+  ./upgrade/upgradeleader
 
 race-core: deps-test build $(BIN)/hello ## run all tests of the most concurrent packages, with the race detector where they allow it
 	@$(TESTRUN) race $(RACE_CORE)

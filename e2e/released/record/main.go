@@ -93,6 +93,10 @@ func capture(commit, dir string) (files []string, err error) {
 			continue
 		}
 
+		if _, err := os.Stat(filepath.Join(tree, source.dir)); err != nil && source.dir == "apiserver" {
+			source.dir = "api/server" // its path in older commits
+		}
+
 		binary := filepath.Join(dir, name+".test")
 		build := command(tree, "go", "test", "-c", "-vet=off", unoptimized, "-o", binary, "./"+source.dir)
 		if err := build.Run(); err != nil {

@@ -48,8 +48,10 @@ func onlySlow(pkg string) bool {
 
 // mostlyWaits reports whether a package tests real processes. Such packages run beside those that need the CPU.
 func mostlyWaits(pkg string) bool {
-	return strings.HasPrefix(pkg, "./e2e") || strings.HasPrefix(pkg, "./network") ||
-		slices.Contains([]string{"./runtime/containerd", "./runtime/artifacts", "./runtime/exec"}, pkg)
+	return strings.HasPrefix(pkg, "./e2e") || slices.Contains([]string{
+		"./network", "./network/edge", "./network/nft", "./ingress/proxy", "./regions/gateway",
+		"./runtime/containerd", "./runtime/artifacts", "./runtime/exec",
+	}, pkg)
 }
 
 // defaultGC is a flag that keeps the runner's GC settings from the real agents that tests start and measure.
