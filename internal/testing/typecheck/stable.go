@@ -3,14 +3,19 @@ package main
 import (
 	"fmt"
 	"go/types"
-	"maps"
 	"slices"
 	"strings"
 )
 
-// stableAPI maps what other modules may rely on, such as "state.Job.ID", to its type, and to its value if it is a
-// constant.
-type stableAPI map[string]string
+// declarations maps names such as "state.Job.ID" to their types, and those of constants also to their values.
+type declarations map[string]string
+
+// stableAPI is what other modules may rely on.
+type stableAPI struct {
+	declarations
+	// internal has the types of internal packages. Other modules can use them, but cannot refer to them by name.
+	internal map[string]bool
+}
 
 // exposure finds the module's types that a package exposes.
 type exposure struct {
@@ -23,7 +28,7 @@ type exposure struct {
 func loadStableAPI(dir string) (stableAPI, error) {
 	packages, err := load(dir, "./api", false)
 	if err != nil {
-		return nil, err
+		return stableAPI{}, err
 	}
 
 	e := exposure{
@@ -38,16 +43,21 @@ func loadStableAPI(dir string) (stableAPI, error) {
 		e.expose(obj.Type())
 	}
 
-	api := stableAPI{}
+	api := stableAPI{declarations: declarations{}, internal: map[string]bool{}}
 	for name := range e.types {
-		e.describeType(api, name)
+		e.describeType(api.declarations, name)
+		api.internal[qualified(name)] = isInternal(name.Pkg())
 	}
 	for _, p := range packages {
-		if p.Module.Main && !strings.Contains(p.ImportPath, "/internal/") {
-			e.describePackage(api, p.types)
+		if p.Module.Main && !isInternal(p.types) {
+			e.describePackage(api.declarations, p.types)
 		}
 	}
 	return api, nil
+}
+
+func isInternal(pkg *types.Package) bool {
+	return strings.Contains(pkg.Path(), "/internal/")
 }
 
 func qualified(obj types.Object) string {
@@ -133,7 +143,7 @@ func methods(name *types.TypeName) []types.Object {
 }
 
 // describePackage adds the stable names of a package, except its defined types.
-func (e *exposure) describePackage(api stableAPI, pkg *types.Package) {
+func (e *exposure) describePackage(api declarations, pkg *types.Package) {
 	for _, obj := range exported(pkg) {
 		if pkg != e.root && !e.accompanies(obj) {
 			continue
@@ -165,7 +175,7 @@ func (e *exposure) accompanies(obj types.Object) bool {
 }
 
 // describeType adds a type with its fields, and the methods that mention only exposed types.
-func (e *exposure) describeType(api stableAPI, name *types.TypeName) {
+func (e *exposure) describeType(api declarations, name *types.TypeName) {
 	key := qualified(name)
 	api[key] = typeText(name.Type().Underlying())
 	if fields, ok := name.Type().Underlying().(*types.Struct); ok {
@@ -212,17 +222,4 @@ func typeText(t types.Type) string {
 		params += "..."
 	}
 	return fmt.Sprintf("func(%s) (%s)", params, list(signature.Results()))
-}
-
-// incompatible lists what after has removed or changed.
-func incompatible(before, after stableAPI) []string {
-	var changes []string
-	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if now, ok := after[name]; !ok {
-			changes = append(changes, name+": removed")
-		} else if now != before[name] {
-			changes = append(changes, fmt.Sprintf("%s: changed from %s to %s", name, before[name], now))
-		}
-	}
-	return changes
 }

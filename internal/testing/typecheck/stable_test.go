@@ -67,6 +67,27 @@ func TestChangesOutsideTheStableAPIAreAllowed(t *testing.T) {
 	}
 }
 
+func TestInternalTypesMayMove(t *testing.T) {
+	before := releasedAPI(t)
+	renamed := []string{"pool.Volume", "pool.Disk", "type Volume struct", "type Disk struct"}
+	merged := []string{`import "m/internal/pool"`, "", "= pool.Volume", "struct{ Size int }"}
+	for _, move := range [][]string{renamed, merged} {
+		if got := incompatible(before, releasedAPI(t, move...)); got != nil {
+			t.Errorf("%q: got %q, want no change", move, got)
+		}
+	}
+
+	got := incompatible(before, releasedAPI(t, append(renamed, "Size", "Bytes")...))
+	if want := []string{"pool.Disk.Size: removed"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+
+	got = incompatible(before, releasedAPI(t, "Group Group", "Group Set", "type Group", "type Set", "g Group", "g Set"))
+	if want := "state.Group: removed"; !slices.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestIncompatibleChangesAreFound(t *testing.T) {
 	before := releasedAPI(t)
 	for _, tc := range []struct{ from, to, want string }{
