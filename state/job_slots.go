@@ -10,17 +10,18 @@ import (
 
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/slots"
 )
 
 // RunHistory keeps a periodic job from running twice for one scheduled time, or slot, when the date jumps.
 type RunHistory struct {
-	Began     int64         // cluster time at which the schedule started; 0 if unknown
-	Processed ScheduleSpans // in Unix seconds
-	Omitted   int64         `json:",omitempty"` // see Snapshot.OmittedSlot; in Unix seconds
+	Began     int64     // cluster time at which the schedule started; 0 if unknown
+	Processed slots.Set // in Unix seconds
+	Omitted   int64     `json:",omitempty"` // see Snapshot.OmittedSlot; in Unix seconds
 
 	// Passed holds the dates that the schedule has jumped over since its last run. A log entry must not look for the
 	// slots among them, because servers may have different rules for a time zone.
-	Passed ScheduleSpan `json:",omitzero"`
+	Passed slots.Span `json:",omitzero"`
 }
 
 // maxAssumedSeconds limits how long an assumed history pauses a job. Below level 6, cluster time may have followed a
@@ -72,7 +73,7 @@ func (s *Snapshot) RanEarly(j *Job, date int64) bool {
 		return false
 	}
 	after, processed := time.Unix(0, date).Add(minDateJump), s.runHistory(j).Processed
-	if !slices.ContainsFunc(processed, func(span ScheduleSpan) bool { return span.To > after.Unix() }) {
+	if !slices.ContainsFunc(processed, func(span slots.Span) bool { return span.To > after.Unix() }) {
 		return false
 	}
 
@@ -101,7 +102,7 @@ func (s *Snapshot) OmittedSlot(j *Job, date int64) time.Time {
 }
 
 // omit notes the last slot of a job in a span, and returns it, or else 0.
-func (h *RunHistory) omit(j *Job, span ScheduleSpan) int64 {
+func (h *RunHistory) omit(j *Job, span slots.Span) int64 {
 	if j.Stop || span.To <= span.From {
 		return 0
 	}
@@ -130,10 +131,10 @@ func (h *RunHistory) omit(j *Job, span ScheduleSpan) int64 {
 func (j *Job) jumpedTo(until int64, history RunHistory) *Job {
 	after, runs := *j, *j.Runs
 	if until > runs.Until {
-		history.Passed = ScheduleSpan{From: min(cmp.Or(history.Passed.From, runs.Until), runs.Until), To: until}
+		history.Passed = slots.Span{From: min(cmp.Or(history.Passed.From, runs.Until), runs.Until), To: until}
 	}
 
-	history.Processed = history.Processed.With(ScheduleSpan{From: until, To: until})
+	history.Processed = history.Processed.With(slots.Span{From: until, To: until})
 	runs.Until, runs.Skipped, runs.History = until, runs.Skipped && until == runs.Until, &history
 	after.Runs = &runs
 	return &after
@@ -145,7 +146,7 @@ func (t *tx) forgetOmitted(j *Job) {
 		return
 	}
 
-	if h := j.Runs.History; h.Omitted != 0 || h.Passed != (ScheduleSpan{}) {
+	if h := j.Runs.History; h.Omitted != 0 || h.Passed != (slots.Span{}) {
 		after, runs := *j, *j.Runs
 		after.Runs, runs.History = &runs, &RunHistory{Began: h.Began, Processed: h.Processed}
 		t.putJob(&after)
@@ -164,16 +165,16 @@ func (s *Snapshot) runHistory(j *Job) RunHistory {
 		since = min(since, v.SubmitTime)
 	}
 
-	processed := ScheduleSpans{{From: j.Runs.Until - 1, To: j.Runs.Until}}
+	processed := slots.Set{{From: j.Runs.Until - 1, To: j.Runs.Until}}
 	const never = int64(math.MaxInt64)
 	setBackTo := never
 	for end := s.meta.LatestTime; end >= since && end > 0; {
 		start, step := s.meta.Dates.lastJump(end)
-		span := ScheduleSpan{From: unixSeconds(s.Date(max(start, since))), To: unixSeconds(s.Date(end))}
+		span := slots.Span{From: unixSeconds(s.Date(max(start, since))), To: unixSeconds(s.Date(end))}
 		if setBackTo == never { // later slots may be overdue
 			span.To = min(span.To, j.Runs.Until)
 		} else if span.From <= setBackTo && span.To-setBackTo > maxAssumedSeconds {
-			processed, span.To = processed.With(ScheduleSpan{From: span.To, To: span.To}), setBackTo
+			processed, span.To = processed.With(slots.Span{From: span.To, To: span.To}), setBackTo
 		}
 		if span.From <= span.To {
 			processed = processed.With(span)
@@ -187,7 +188,7 @@ func (s *Snapshot) runHistory(j *Job) RunHistory {
 	if setBackTo != never { // a run that made up for a jump has a date that the cluster never had
 		for run := range s.RunsOf(j.Namespace, j.ID) {
 			if slot := run.slot(); slot > setBackTo {
-				processed = processed.With(ScheduleSpan{From: slot - 1, To: slot})
+				processed = processed.With(slots.Span{From: slot - 1, To: slot})
 			}
 		}
 	}
@@ -219,14 +220,14 @@ func (t *tx) startSchedule(old *Job, p *Periodic) *Runs {
 		return &Runs{Until: date}
 	}
 
-	var processed ScheduleSpans
+	var processed slots.Set
 	if old != nil && old.Periodic != nil && old.Runs != nil {
 		processed = t.next.runHistory(old).Processed
 		if !old.Periodic.sameSlots(p) {
 			processed = processed.Reopen(date)
 		}
 	}
-	processed = processed.With(ScheduleSpan{From: date, To: date})
+	processed = processed.With(slots.Span{From: date, To: date})
 	return &Runs{Until: date, History: &RunHistory{Began: t.now, Processed: processed}}
 }
 
@@ -242,7 +243,7 @@ func (t *tx) processSlot(j *Job, slot int64) (_ *Runs, repeated bool) {
 		return &runs, false
 	}
 
-	span := ScheduleSpan{From: min(j.Runs.Until, slot-1), To: slot}
+	span := slots.Span{From: min(j.Runs.Until, slot-1), To: slot}
 	if at, _ := t.next.meta.Dates.lastJump(t.now); span.From < unixSeconds(t.next.Date(max(at, t.next.RestoredAt()))) {
 		span.From = slot - 1 // if the jump was wrong, the dates that it skipped are still to come
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/slots"
 )
 
 // continueSchedules keeps a private copy of a backup from repeating the periodic runs and one-off jobs since it was
@@ -52,7 +53,7 @@ func (t *tx) skipDueSlots() {
 
 		history, until := t.next.runHistory(j), date
 		if j.Periodic.isInterval() { // it counts from its last slot
-			until = max(j.Runs.Until, history.omit(j, ScheduleSpan{From: j.Runs.Until, To: date}))
+			until = max(j.Runs.Until, history.omit(j, slots.Span{From: j.Runs.Until, To: date}))
 		}
 		t.putJob(j.jumpedTo(history.Processed.Resume(until, date), history))
 	}
@@ -61,7 +62,7 @@ func (t *tx) skipDueSlots() {
 // restoredRuns returns the Runs of a restored job. Past slots count as run, unless live knows that they are overdue.
 func (s *Snapshot) restoredRuns(j *Job, live *Snapshot, date int64) *Runs {
 	runs, history := *j.Runs, s.runHistory(j)
-	runs.Until = max(runs.Until, history.omit(j, ScheduleSpan{From: runs.Until, To: date}))
+	runs.Until = max(runs.Until, history.omit(j, slots.Span{From: runs.Until, To: date}))
 
 	if current := live.Job(j.Namespace, j.ID); current != nil && current.Periodic != nil && current.Runs != nil {
 		processed := live.runHistory(current).Processed
@@ -78,7 +79,7 @@ func (s *Snapshot) restoredRuns(j *Job, live *Snapshot, date int64) *Runs {
 
 	if s.meta.Level >= feature.DateChanges {
 		runs.Until = history.Processed.Resume(runs.Until, date)
-		history.Processed = history.Processed.With(ScheduleSpan{From: runs.Until, To: runs.Until})
+		history.Processed = history.Processed.With(slots.Span{From: runs.Until, To: runs.Until})
 		runs.History = &history
 	} else {
 		runs.Until = max(runs.Until, j.Runs.Until)

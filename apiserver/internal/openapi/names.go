@@ -7,7 +7,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apiserver/internal/listing"
-	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
 )
 
@@ -31,8 +30,6 @@ func componentName(t reflect.Type) string {
 		return "Report"
 	case reflect.TypeFor[deploy.Change]():
 		return "JobChange"
-	case reflect.TypeFor[state.ScheduleSpan]():
-		return "Span"
 	case reflect.TypeFor[site.Probe]():
 		return "SiteProbe"
 	case reflect.TypeFor[site.Route]():
