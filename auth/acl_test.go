@@ -8,7 +8,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/aclrule"
 )
 
 func rights(policies ...*state.ACLPolicy) *Rights { return compile(slices.Values(policies)) }
@@ -153,7 +152,7 @@ func TestMatches(t *testing.T) {
 		{"a*a", "aba", true},
 		{"*b*", "abc", true}, {"*b*b", "ab", false}, {"*b*b", "abcb", true}, {"a**c", "ac", true}, {"", "a", false},
 	} {
-		if got := aclrule.Matches(c.pattern, c.text); got != c.want {
+		if got := state.MatchesPattern(c.pattern, c.text); got != c.want {
 			t.Errorf("%q matches %q: %v", c.pattern, c.text, got)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/aclrule"
 	"github.com/drover-io/drover/state/feature"
 )
 
@@ -17,7 +16,7 @@ type Rights struct {
 	cluster    capabilities
 	namespaces []namespaceRights      // one per pattern, most specific first
 	mounts     []state.HostVolumeRule // one per pattern, most specific first
-	variables  aclrule.Variables
+	variables  state.VariableRules
 	implicit   implicitRights
 
 	noImages     bool // a policy denies access to images
@@ -96,7 +95,7 @@ func (r *Rights) DeniesVariable(namespace, path string) bool {
 // forNamespace returns the permissions that apply in a namespace, or nil.
 func (r *Rights) forNamespace(namespace string) *namespaceRights {
 	for i := range r.namespaces {
-		if aclrule.Matches(r.namespaces[i].pattern, namespace) {
+		if state.MatchesPattern(r.namespaces[i].pattern, namespace) {
 			return &r.namespaces[i]
 		}
 	}
@@ -147,9 +146,9 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 		}
 	}
 
-	order := aclrule.Compare
+	order := state.ComparePatterns
 	if r.nomad {
-		order = aclrule.CompareAsNomad
+		order = state.ComparePatternsAsNomad
 	}
 	slices.SortFunc(r.mounts, func(a, b state.HostVolumeRule) int { return order(a.Name, b.Name) })
 	slices.SortFunc(r.namespaces, func(a, b namespaceRights) int { return order(a.pattern, b.pattern) })

@@ -6,7 +6,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/aclrule"
 )
 
 func isVolumeCapability(c api.Capability) bool {
@@ -46,7 +45,7 @@ func (r *Rights) Mount(use state.VolumeUse) (allowed, granted bool) {
 	for _, rule := range r.mounts {
 		permits := rule.Access == state.AccessWrite || rule.Access == state.AccessRead && use.ReadOnly
 		switch {
-		case aclrule.Matches(rule.Name, use.Name): // for a dynamic name, the rule covers every possible value
+		case state.MatchesPattern(rule.Name, use.Name): // for a dynamic name, the rule covers every possible value
 			return permits, permits
 		case use.Dynamic && !permits && mayOverlap(rule.Name, use.Name):
 			return false, false
@@ -66,7 +65,7 @@ func (r *Rights) MountChecks(namespace string) (restricts, needsGrant bool) {
 // mayOverlap reports whether some string could match both patterns. b must contain a *.
 func mayOverlap(a, b string) bool {
 	if !strings.Contains(a, "*") {
-		return aclrule.Matches(b, a)
+		return state.MatchesPattern(b, a)
 	}
 	head := func(p string) string { return p[:strings.Index(p, "*")] }
 	tail := func(p string) string { return p[strings.LastIndex(p, "*")+1:] }

@@ -3,8 +3,6 @@ package state
 import (
 	"slices"
 	"strings"
-
-	"github.com/drover-io/drover/state/aclrule"
 )
 
 // submitter is what the state tells about the author of a job version from before level 6. The zero value stands for
@@ -16,7 +14,7 @@ type submitter struct {
 
 // mayMount reports whether the submitter certainly has access to a host_volume.
 func (s submitter) mayMount(name string, write bool) bool {
-	matches := func(r HostVolumeRule) bool { return aclrule.Matches(r.Name, name) }
+	matches := func(r HostVolumeRule) bool { return MatchesPattern(r.Name, name) }
 	refuses := func(r HostVolumeRule) bool {
 		permits := r.Access == AccessWrite || r.Access == AccessRead && !write
 		return matches(r) && !permits

@@ -6,13 +6,12 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/state/aclrule"
 	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/state/varref"
 )
 
 // AddVariableRules adds the policy's rules for variables to a set.
-func (p *ACLPolicy) AddVariableRules(to *aclrule.Variables) {
+func (p *ACLPolicy) AddVariableRules(to *VariableRules) {
 	for _, n := range p.Namespaces {
 		add := to.AddNomadPath
 		if p.Semantics != SemanticsNomad {
@@ -36,9 +35,9 @@ type TemplateAccess struct {
 	ownPath  string // the variable that is named after the task
 	patterns func() []variablePattern
 
-	grants aclrule.Variables
+	grants VariableRules
 	// recent omits the policies that were written while templates ignored them, so that an upgrade stops no task.
-	recent    aclrule.Variables
+	recent    VariableRules
 	changedAt uint64 // the highest ModifyIndex of the policies in recent
 }
 

@@ -1,12 +1,12 @@
-package aclrule
+package state
 
 import (
 	"cmp"
 	"strings"
 )
 
-// Matches reports whether text matches pattern, in which * matches any string.
-func Matches(pattern, text string) bool {
+// MatchesPattern reports whether text matches pattern, in which * matches any string.
+func MatchesPattern(pattern, text string) bool {
 	first, rest, wildcard := strings.Cut(pattern, "*")
 	if !wildcard {
 		return pattern == text
@@ -28,15 +28,16 @@ func Matches(pattern, text string) bool {
 	}
 }
 
-// Compare orders patterns from most to least specific.
-func Compare(a, b string) int {
+// ComparePatterns orders patterns from most to least specific.
+func ComparePatterns(a, b string) int {
 	stars := func(s string) int { return strings.Count(s, "*") }
 	return cmp.Or(cmp.Compare(min(stars(a), 1), min(stars(b), 1)), cmp.Compare(literalLen(b), literalLen(a)),
 		cmp.Compare(stars(a), stars(b)), cmp.Compare(a, b))
 }
 
-// CompareAsNomad is like Compare, but of two equally close patterns it prefers the one that sorts last, as Nomad does.
-func CompareAsNomad(a, b string) int {
+// ComparePatternsAsNomad is like ComparePatterns, but of two equally close patterns it prefers the one that sorts last,
+// as Nomad does.
+func ComparePatternsAsNomad(a, b string) int {
 	wild := func(s string) int { return min(strings.Count(s, "*"), 1) }
 	return cmp.Or(cmp.Compare(wild(a), wild(b)), cmp.Compare(literalLen(b), literalLen(a)), cmp.Compare(b, a))
 }

@@ -1,4 +1,4 @@
-package aclrule
+package state
 
 import (
 	"slices"
@@ -11,7 +11,7 @@ func TestMatches(t *testing.T) {
 		"team-a": true, "*": true, "team-*": true, "*-a": true, "t*m*a": true, "team-a*": true,
 		"": false, "team": false, "eam*": false, "*team": false, "t*x*a": false, "team-*-a": false, "*m*m*": false,
 	} {
-		if got := Matches(pattern, "team-a"); got != want {
+		if got := MatchesPattern(pattern, "team-a"); got != want {
 			t.Errorf("%q: got %t, want %t", pattern, got, want)
 		}
 	}
@@ -19,8 +19,8 @@ func TestMatches(t *testing.T) {
 
 func TestPrecedence(t *testing.T) {
 	for want, order := range map[string]func(a, b string) int{
-		"ab ab* *ab* *b a* *": Compare,
-		"ab ab* *ab* a* *b *": CompareAsNomad,
+		"ab ab* *ab* *b a* *": ComparePatterns,
+		"ab ab* *ab* a* *b *": ComparePatternsAsNomad,
 	} {
 		got := slices.SortedFunc(strings.FieldsSeq("* a* *b *ab* ab* ab"), order)
 		if strings.Join(got, " ") != want {
@@ -30,12 +30,12 @@ func TestPrecedence(t *testing.T) {
 }
 
 // parseRules parses a list of rules: "NAMESPACE ACCESS", or "[nomad] NAMESPACE PATH CAPABILITY".
-func parseRules(text string) *Variables {
-	v := &Variables{}
+func parseRules(text string) *VariableRules {
+	v := &VariableRules{}
 	for rule := range strings.SplitSeq(text, ",") {
 		switch f := strings.Fields(rule); len(f) {
 		case 2:
-			v.AddNamespace(f[0], f[1] == deny)
+			v.AddNamespace(f[0], f[1] == VariableDeny)
 		case 3:
 			v.AddPath(f[0], f[1], f[2:])
 		case 4:
@@ -81,12 +81,12 @@ func TestVariables(t *testing.T) {
 		const namespace, path = "shop", "db/key"
 		v := parseRules(rules)
 		for name, got := range map[string]bool{
-			list:      v.Allows(namespace, path, list),
-			read:      v.Allows(namespace, path, read),
-			write:     v.Allows(namespace, path, write),
-			"denies":  v.Denies(namespace, path),
-			"revokes": v.Revokes(namespace, path),
-			"some":    v.AllowsSome(namespace),
+			VariableList:  v.Allows(namespace, path, VariableList),
+			VariableRead:  v.Allows(namespace, path, VariableRead),
+			VariableWrite: v.Allows(namespace, path, VariableWrite),
+			"denies":      v.Denies(namespace, path),
+			"revokes":     v.Revokes(namespace, path),
+			"some":        v.AllowsSome(namespace),
 		} {
 			if got != strings.Contains(want, name) {
 				t.Errorf("%q: %s is %t, want only %q", rules, name, got, want)
