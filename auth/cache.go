@@ -18,32 +18,32 @@ type RightsCache struct {
 const maxCached = 200_000
 
 // Of returns the rights of a token.
-func (b *RightsCache) Of(snap *state.Snapshot, t *state.ACLToken) *Rights {
+func (c *RightsCache) Of(snap *state.Snapshot, t *state.ACLToken) *Rights {
 	if t.Type == state.TokenManagement {
 		return AllRights()
 	}
-	return b.get(snap, t.SecretHash, policiesOf(snap, t))
+	return c.get(snap, t.SecretHash, policiesOf(snap, t))
 }
 
 // Anonymous returns the rights of requests without a token, which the anonymous policy defines.
-func (b *RightsCache) Anonymous(snap *state.Snapshot) *Rights {
-	return b.get(snap, "", func(yield func(*state.ACLPolicy) bool) {
+func (c *RightsCache) Anonymous(snap *state.Snapshot) *Rights {
+	return c.get(snap, "", func(yield func(*state.ACLPolicy) bool) {
 		if p := snap.ACLPolicy(state.PolicyAnonymous); p != nil {
 			yield(p)
 		}
 	})
 }
 
-func (b *RightsCache) get(snap *state.Snapshot, key string, policies iter.Seq[*state.ACLPolicy]) *Rights {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if at := snap.ACLIndex(); at != b.index || b.rights == nil || len(b.rights) > maxCached {
-		b.index, b.rights = at, map[string]*Rights{}
+func (c *RightsCache) get(snap *state.Snapshot, key string, policies iter.Seq[*state.ACLPolicy]) *Rights {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if at := snap.ACLIndex(); at != c.index || c.rights == nil || len(c.rights) > maxCached {
+		c.index, c.rights = at, map[string]*Rights{}
 	}
-	r := b.rights[key]
+	r := c.rights[key]
 	if r == nil {
 		r = compile(policies)
-		b.rights[key] = r
+		c.rights[key] = r
 	}
 	return r
 }

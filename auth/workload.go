@@ -18,8 +18,8 @@ type implicitRights struct {
 }
 
 // Workload returns the rights of a task: the implicit ones and those of the policies that are attached to it.
-func (b *RightsCache) Workload(snap *state.Snapshot, task state.JobACL) *Rights {
-	r := *b.get(snap, fmt.Sprintf("task %q", task), WorkloadPolicies(snap, task))
+func (c *RightsCache) Workload(snap *state.Snapshot, task state.JobACL) *Rights {
+	r := *c.get(snap, fmt.Sprintf("task %q", task), WorkloadPolicies(snap, task))
 	path := state.JobVariables
 	r.implicit = implicitRights{namespace: task.Namespace, variables: []string{path}}
 	for _, part := range []string{task.JobID, task.Group, task.Task} {

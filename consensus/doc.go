@@ -8,6 +8,13 @@
 // It does not interpret commands, discover servers (see Config.AddressOf), decide who should be a member, or open
 // sockets.
 //
+// Package agent/server decides who is a member, by the rows in state/store_wanted_servers.go and the members of package
+// gossip. The handlers are apiserver/operator.go and apiserver/recovery.go, and the `drover operator raft` commands are
+// in cmd/drover/internal/operator.
+//
+// For a write, the leader passes an encoded command to Propose. Once a majority has stored it, every server calls
+// FSM.Apply, and Propose returns the leader's result.
+//
 // All methods of Consensus are safe for concurrent use. FSM.Apply and FSM.Restore are called from one goroutine at a
 // time. FSM.Snapshot may be called concurrently with them and must be cheap. The callbacks in Config run on Raft's
 // goroutines: they must return promptly and must not call Consensus.

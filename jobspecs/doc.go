@@ -1,12 +1,16 @@
-// Package jobspecs parses a job file in HCL or JSON into a validated state.Job.
+// Package jobspecs parses a job file in HCL or JSON into a validated state.Job. The subpackages are:
 //
-// The package implements the field table (fields.txt, see Fields), input variables, locals, functions, inheritance,
-// defaults, and diagnostics with source positions. It never uses the network, and reads only the files that a job
-// passes to a file function, which requires Inputs.BaseDir. Its work is limited: size and nesting are checked before
-// parsing, and evaluation is metered. Wall time is not limited, so untrusted input should be parsed in a separate
-// process with package apart.
+//   - compose, kubernetes: convert Compose files and Kubernetes manifests to job files
+//   - origin: the Kubernetes objects and the builds that a stored job was made from
+//   - jobfile, projectnames: write and edit the job file of a container, and name the services of a Compose project
+//   - taskconfig, jobcheck: decode the config blocks of tasks, and validate them before a job is scheduled
+//   - templates: the language of template blocks
+//   - apart: parses untrusted input in a separate process
+//   - hcltext, sops, traefikfile: read hand-written HCL, files that SOPS has encrypted, and Traefik's files
 //
-// Parsing has four stages:
+// The rows are in state/job*.go, the handlers apiserver/jobs.go and apiserver/submissions.go, and the commands in
+// cmd/drover/internal/job and cmd/drover/internal/apply. The CLI calls Parse and submits the job as JSON, which the
+// server reads with ParseJSON. Parsing has four stages:
 //
 //  1. The text is read into a tree of nodes (reader_hcl.go, reader_json.go). HCL's JSON syntax is first converted to an
 //     HCL syntax tree (reader_hcljson.go).
@@ -14,8 +18,11 @@
 //  3. The tree is converted to a state.Job by JSON names (build.go).
 //  4. Job.Validate runs, and its errors are mapped back to source positions.
 //
-// Values that only the node knows are kept as text: "${attr.cpu.arch}", "${meta.rack}", "${NOMAD_PORT_http}". Package
-// hcltext handles file encodings and recognizes the files of other programs.
+// The package implements the field table (fields.txt, see Fields), input variables, locals, functions and diagnostics.
+// Values that only the node knows, such as "${attr.cpu.arch}", are kept as text. It never uses the network, and reads
+// only the files that a job passes to a file function, which requires Inputs.BaseDir. Size and nesting are checked
+// before parsing, and evaluation is metered, but only package apart limits wall time. All functions are safe for
+// concurrent use.
 //
 // # Adding an attribute
 //
@@ -39,16 +46,6 @@
 //     generates the reference page.
 //
 // An option in a task's config block has no field or row. Add it to jobspecs/taskconfig, whose tests generate its
-// reference page with -rewrite, or to jobspecs/taskconfig. The level and the filter apply to it too (see
-// Task.fileFeature in package state), but TestJobFields cannot check that.
-//
-// The row determines the HCL and JSON forms, conversion, units, range, allowed values, the default (also for batch
-// jobs), "did you mean" suggestions, the reference page and `drover explain`. A new block is also a row, placed before
-// its attributes, and its struct is a field of the enclosing struct. A single block that is allowed in both a job and a
-// group, or in both a group and a task, is inherited attribute by attribute. Rules that involve several attributes
-// belong in Job.Validate, whose errors name the field and so get a source position. Only constructs with several
-// spellings, such as constraints, need code, which normalize.go calls. A setting that Nomad accepts but
-// Job.Validate rejects is dropped with a warning in ineffective.go, or translated in container_options.go.
-//
-// All functions are safe for concurrent use. Calls share only the field table, which is read-only.
+// reference page with -rewrite. The level and the filter apply to it too (see Task.fileFeature in package state), but
+// TestJobFields cannot check that.
 package jobspecs

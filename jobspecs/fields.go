@@ -78,6 +78,14 @@ func (f *Field) isBlock() bool {
 var fieldsText string
 
 // Fields returns the field table in file order. The caller may modify the slice.
+//
+// The row of an attribute determines the HCL and JSON forms, conversion, units, range, allowed values, the default
+// (also for batch jobs), "did you mean" suggestions, the reference page and `drover explain`. A new block is also a
+// row, placed before its attributes, and its struct is a field of the enclosing struct. A single block that is allowed
+// in both a job and a group, or in both a group and a task, is inherited attribute by attribute. Rules that involve
+// several attributes belong in Job.Validate, whose errors name the field and so get a source position. Only constructs
+// with several spellings, such as constraints, need code, which normalize.go calls. A setting that Nomad accepts but
+// Job.Validate rejects is dropped with a warning in ineffective.go, or translated in container_options.go.
 func Fields() []Field {
 	var fields []Field
 	for _, line := range strings.Split(strings.ReplaceAll(fieldsText, "\n  ", " "), "\n") {

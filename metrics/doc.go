@@ -1,4 +1,12 @@
-// Package metrics defines an agent's Prometheus metrics. A name that is not in Table cannot be registered.
+// Package metrics defines an agent's Prometheus metrics. A name that is not in Table cannot be registered. The
+// subpackage usage stores the resource usage history of a node and its tasks, in files on that node.
+//
+// Neither has rows. The handlers are apiserver/metrics.go and, for usage, apiserver/stats.go. The commands are `drover
+// operator metrics` in cmd/drover/internal/operator, `drover alloc stats` in cmd/drover/internal/alloc and `drover top`
+// in cmd/drover/internal/cluster.
+//
+// Each agent creates one Registry, in which its roles register their metrics when they start. A scrape of GET
+// /v1/metrics gathers that Registry. Counters and histograms hold their values, and gauges call a function.
 //
 // Metrics of tasks, groups and the host are computed on each scrape, so their series end with their subject. Each is
 // one row in tasks.go, groups.go or host.go. nomad.go derives Nomad's metrics from the same readings.

@@ -2,14 +2,32 @@
 //
 // The Runner has one goroutine per allocation. It manages allocation directories and records, restart policies, checks
 // and health, task states and events, the task environment and interpolation, templates, the tokens and API sockets of
-// tasks, and log files. The package also fingerprints the host and defines Driver, which runtime/containerd,
-// runtime/exec and runtime/fake implement.
+// tasks, and log files. The package also fingerprints the host and defines Driver. The subpackages are:
 //
-// The package does not decide what runs: the agent passes the leader's orders to Runner.Obey, and unknown allocations
-// are listed by Runner.Found for the leader to decide. It does not talk to the servers, and it has no database. Its
-// state consists of container labels and one small record file per allocation.
+//   - containerd, exec, fake: the drivers for containers, for plain processes and for simulations
+//   - checks: the probes of health checks, and the status that their results add up to
+//   - artifacts: downloads artifacts in an unprivileged process
+//   - netguard: limits the connections that a node makes on behalf of a namespace
+//   - watchdog: kills the tasks of a singleton whose lease has expired
+//   - diskspace: accounts for the machine's disk space
+//   - tasklog: the values in which a task's output is passed on
 //
-// Invariants:
+// The rows are in state/alloc*.go. The handlers are apiserver/allocations.go, apiserver/exec*.go, apiserver/files.go
+// and apiserver/logs.go, and the commands are in cmd/drover/internal/alloc.
+//
+// An allocation runs as follows:
+//
+//  1. Package agent/node polls the leader, and passes its orders to Runner.Obey.
+//  2. The Runner records the allocation, and runs its Steps, which set up prerequisites such as its directory.
+//  3. Each task gets its image, templates and environment, and Driver.Start starts it. Its restart policy applies when
+//     it exits.
+//  4. Changes signal Runner.Reports, and the agent sends the result of Runner.TakeReport to the leader.
+//
+// The package does not decide what runs: Runner.Found lists unknown allocations for the leader to decide. It does not
+// talk to the servers, and it has no database. Its state consists of container labels and one small record file per
+// allocation.
+//
+// # Invariants
 //
 //   - Orders are level-triggered. They list allocations to run, stop or remove. An allocation that is in no list is
 //     left alone, so an empty or incomplete order never stops anything.

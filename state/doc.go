@@ -3,40 +3,32 @@
 // one snapshot with the next.
 //
 // The package is responsible for the wire format and validation of rows, the deterministic application of commands, the
-// plan verifier that prevents a plan from overcommitting a node, watches, events and the snapshot file.
+// plan verifier that prevents a plan from overcommitting a node, watches, events and the snapshot file. It does not
+// read clocks, use randomness or log. Its only I/O is through the readers and writers that callers pass in.
 //
-// It does not read clocks, use randomness or log, and it imports no other top-level package of this module. Its only
-// I/O is through the readers and writers that callers pass in.
+// File names start with their subject, such as job_, alloc_ or store_, and the doc.go of each subject's folder names
+// its handlers and commands. The view_ files define results that are computed on demand and never stored. The
+// subpackages hold what commands need, and other folders use too:
+//
+//   - feature: what each feature level adds
+//   - cause: the codes that accompany messages
+//   - rule, entrypoint: the routing rules and the entry points of the ingress
+//   - site: where a node is, and how other nodes reach it
+//   - sources, netshare, varref: the syntax of artifact sources, of NFS and SMB shares, and of references to variables
+//
+// A write takes these steps:
+//
+//  1. A handler or a controller builds a Command, which carries its own times and IDs.
+//  2. Encode validates it once, before it enters the log, so the Validate methods may change in any version.
+//  3. Package consensus replicates it. On every server, the Raft state machine is the only writer of the Store.
+//  4. The Store applies the command, publishes the next Snapshot and its events, and wakes the watches.
 //
 // Any goroutine may read a Snapshot without locking and keep it indefinitely. Stored rows are immutable: to change one,
-// copy it, modify the copy and put it. The only writer is the Raft state machine, which calls Store.Apply from one
-// goroutine at a time.
+// copy it, modify the copy and put it. Timestamps in rows are cluster time. Each table lists them, and store_time.go
+// converts them to wall-clock time for readers.
 //
-// File names start with their subject, such as job_, alloc_ or store_. The view_ files define results that are computed
-// on demand and never stored.
-//
-// # Mixed-version clusters
-//
-// Servers of different versions compare hashes of their tables, so the behavior of apply is frozen for each feature
-// level. That includes every string that apply stores in a row. To change the behavior, branch on the level. TestReplay
-// checks this with logs that the releases recorded, which are never regenerated.
-//
-// A cluster serves only from feature.MinLevel on. The branches for lower levels exist to replay the logs and to migrate
-// the snapshots of older releases.
-//
-// Apply must not depend on the Go toolchain either. Use package stabletext for case mapping and regular expressions.
-//
-// In new code, the leader infers and apply only checks and stores. Work out defaults, renames and the like before
-// proposing, and carry the result in the command with a check-and-set index. A release freezes each guess that apply
-// makes, as level 6 did with job_defaults.go, job_pod_variables.go and job_rename.go.
-//
-// A new field of a row or command must have omitempty, so that rows that do not use it keep their bytes and hashes. It
-// must also be the last field of its struct, because packed commands identify fields by position.
-//
-// Timestamps in rows are cluster time. Each table lists them, and store_time.go converts them to wall-clock time for
-// readers.
-//
-// Encode validates a command once, before it enters the log, so the Validate methods may change in any version.
+// The behavior of apply is frozen for each feature level. Read the rules in state/feature/doc.go before you change a
+// row or a command.
 //
 // # Adding a kind of row
 //

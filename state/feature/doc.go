@@ -4,7 +4,24 @@
 // the additions that have no constant, with their files in package state.
 //
 // A leader raises the level to MinLevel before it serves, and older agents cannot join. Other code may therefore assume
-// that level. The constants up to it are for package state, which replays old logs, and for rows that store a level.
+// that level. The constants up to it are for package state, which replays old logs and migrates old snapshots, and for
+// rows that store a level.
+//
+// # Rules for apply
+//
+// Servers of different versions compare hashes of their tables, so the behavior of apply is frozen for each feature
+// level. That includes every string that apply stores in a row. To change the behavior, branch on the level. TestReplay
+// in package state checks this with logs that the releases recorded, which are never regenerated.
+//
+// Apply must not depend on the Go toolchain either. Use state/internal/stabletext for case mapping and regular
+// expressions.
+//
+// In new code, the leader infers and apply only checks and stores. Work out defaults, renames and the like before
+// proposing, and carry the result in the command with a check-and-set index. A release freezes each guess that apply
+// makes, as level 6 did with state/job_defaults.go, state/job_pod_variables.go and state/job_rename.go.
+//
+// A new field of a row or command must have omitempty, so that rows that do not use it keep their bytes and hashes. It
+// must also be the last field of its struct, because packed commands identify fields by position.
 //
 // # Adding a level
 //
