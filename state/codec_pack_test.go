@@ -310,7 +310,7 @@ Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled
 ParameterizedJob: Payload MetaRequired MetaOptional
 Runs: Until Skipped Stopped History
 RunHistory: Began Processed Omitted Passed
-ScheduleSpan: From To
+Span: From To
 GroupScale: Declared Count Override Events Tasks
 ScalingOverride: Count Ceiling Since
 ScalingEvent: Time Index From To By Actor Message Resize
