@@ -8,7 +8,7 @@
 //  1. Choose a kind in state/view_overview.go, or add one and rank it in severityOrder. The kind and the subject
 //     identify the alert, so they must not change after a release.
 //  2. Write a check like that in upgrade.go, and call it from Input.Overview. A check that needs the leader's memory or
-//     the wall clock is called from Server.overview in agent/server/autoscale.go instead.
+//     the wall clock is called from Server.overview in agent/server/overview.go instead.
 //  3. Skip the objects of namespaces that are not visible to the reader.
 //  4. Call add for a problem, which sends an alert and makes `drover health` fail, or warn for a warning, which does
 //     neither. Warnings are not truncated, so limit their number. Set What, Why, a suggested command and, if it is

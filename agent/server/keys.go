@@ -2,11 +2,13 @@ package server
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/state"
 )
@@ -232,4 +234,23 @@ func (s *Server) NextKeys(distrust bool) (*state.KeyTurn, error) {
 	}
 	out.GossipKey, err = trust.NewGossipKey()
 	return out, err
+}
+
+// encryptKey encrypts a private key with the newest data key. It creates a data key if the cluster has none.
+func (t *term) encryptKey(ctx context.Context, name string, private []byte) (state.SealedKey, error) {
+	for {
+		if key := t.s.store.Snapshot().NewestDataKey(); key != nil {
+			encrypted, err := trust.Seal(key.Key, name, private)
+			return state.SealedKey{Sealed: encrypted, DataKey: key.ID}, err
+		}
+		first := state.TurnDataKey{ID: rand.Text(), Key: make([]byte, trust.DataKeySize), Time: t.clock.Now()}
+		_, _ = rand.Read(first.Key) // documented never to fail
+		if _, _, err := t.s.commit(ctx, first); err != nil {
+			return state.SealedKey{}, err
+		}
+	}
+}
+
+func decryptVariable(snap *state.Snapshot, v *state.Variable) (*api.Variable, error) {
+	return apiserver.DecryptVariable(snap, v, trust.Open)
 }

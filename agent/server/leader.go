@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/apply/git/gitleader"
+	"github.com/drover-io/drover/autoscale/load"
 	"github.com/drover-io/drover/backup/backupleader"
 	"github.com/drover-io/drover/images/imageleader"
 	"github.com/drover-io/drover/ingress/acme"
@@ -26,38 +27,37 @@ import (
 // term holds the leader's state for one Raft term. It is published once the term's Lead entry is applied, and discarded
 // when the term ends.
 type term struct {
-	number           uint64
-	s                *Server
-	log              hclog.Logger
-	clock            *clusterClock
-	leases           *liveness.Leases
-	fencing          *liveness.SingletonLeases
-	detector         *liveness.FailureDetector
-	scheduler        *scheduler
-	algorithm        string // applies if the cluster stores no scheduler configuration
-	pools            *poolleader.Tracker
-	images           imageleader.Directory
-	renewals         acme.RenewalSchedule
-	offsite          *backupleader.Service
-	upgrades         *upgradeleader.Controller
-	sources          *gitleader.Controller
-	reports          chan reportCall
-	pendingAllocs    atomic.Int64  // allocations in uncommitted reports
-	seenGeneration   atomic.Uint64 // see noteGeneration
-	levels           *featureLevels
-	scalingLoads     atomic.Pointer[scalingLoads]
-	verticalProblems atomic.Pointer[[]state.Problem]
-	waking           chan struct{} // has an element while a wake is being committed
-	dateMoved        chan struct{} // wakes the scheduler
-	launchesHeld     atomic.Bool   // see updateLaunchHold
-	launchMu         sync.Mutex    // held by a pass that may launch periodic jobs, or by a restore
-	transferMu       sync.Mutex    // held during a leadership transfer for lack of disk space
-	reachableAt      time.Time     // owned by transferIfImpaired
-	clockAgreed      int64         // cluster time at which the clock last had the accepted date; owned by syncDates
-	passiveAt        int64         // cluster time at which the cluster was last passive; owned by removeDownWorkers
-	warned           sync.Map      // keys already logged by warnOnce
-	done             chan struct{} // closed when the term's goroutines have exited
-	expiry           struct {      // next token or invitation expiry, cached by index; see recordTime
+	number         uint64
+	s              *Server
+	log            hclog.Logger
+	clock          *clusterClock
+	leases         *liveness.Leases
+	fencing        *liveness.SingletonLeases
+	detector       *liveness.FailureDetector
+	scheduler      *scheduler
+	algorithm      string // applies if the cluster stores no scheduler configuration
+	pools          *poolleader.Tracker
+	images         imageleader.Directory
+	renewals       acme.RenewalSchedule
+	offsite        *backupleader.Service
+	upgrades       *upgradeleader.Controller
+	sources        *gitleader.Controller
+	reports        chan reportCall
+	pendingAllocs  atomic.Int64  // allocations in uncommitted reports
+	seenGeneration atomic.Uint64 // see noteGeneration
+	levels         *featureLevels
+	scaler         load.Scaler
+	waking         chan struct{} // has an element while a wake is being committed
+	dateMoved      chan struct{} // wakes the scheduler
+	launchesHeld   atomic.Bool   // see updateLaunchHold
+	launchMu       sync.Mutex    // held by a pass that may launch periodic jobs, or by a restore
+	transferMu     sync.Mutex    // held during a leadership transfer for lack of disk space
+	reachableAt    time.Time     // owned by transferIfImpaired
+	clockAgreed    int64         // cluster time at which the clock last had the accepted date; owned by syncDates
+	passiveAt      int64         // cluster time at which the cluster was last passive; owned by removeDownWorkers
+	warned         sync.Map      // keys already logged by warnOnce
+	done           chan struct{} // closed when the term's goroutines have exited
+	expiry         struct {      // next token or invitation expiry, cached by index; see recordTime
 		index uint64
 		at    int64
 	}
@@ -116,11 +116,11 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	t.log.Info("cluster leadership acquired", "cluster_id", s.store.Snapshot().ClusterID(), "index",
 		s.store.Snapshot().Index())
 
-	network, directories := t.netController(), t.directoryController()
+	network, directories, certificates := t.netController(), t.directoryController(), t.certificateController()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.schedule(ctx) })
-	g.Go(func() error { return t.autoscale(ctx) })
-	g.Go(func() error { return t.scaleVertically(ctx) })
+	g.Go(func() error { return t.scaler.ScaleHorizontally(ctx, t.scalerConfig()) })
+	g.Go(func() error { return t.scaler.ScaleVertically(ctx, t.scalerConfig()) })
 	g.Go(func() error { return t.detector.Run(ctx) })
 	g.Go(func() error { return t.fenceSingletons(ctx) })
 	g.Go(func() error { return network.WatchFloatingIPs(ctx, snap.LeadNode()) })
@@ -134,8 +134,8 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.restoreSnapshots(ctx) })
 	g.Go(func() error { return t.takeUpdateSnapshots(ctx) })
 	g.Go(func() error { return t.manageCSIVolumes(ctx) })
-	g.Go(func() error { return t.manageCertificates(ctx) })
-	g.Go(func() error { return t.followRenewalInfo(ctx) })
+	g.Go(func() error { return certificates.Run(ctx) })
+	g.Go(func() error { return certificates.FollowRenewalInfo(ctx) })
 	g.Go(func() error { return t.manageBackups(ctx) })
 	g.Go(func() error { return t.manageUpgrades(ctx) })
 	g.Go(func() error { return t.recordTags(ctx) })

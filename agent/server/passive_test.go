@@ -43,9 +43,9 @@ func TestPassiveServer(t *testing.T) {
 		// This server has no network table, so it would panic if it looked for due certificates.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second+manageInterval)
 		defer cancel()
-		before := l.raft.CommitIndex()
+		before, certificates := l.raft.CommitIndex(), term.certificateController()
 		l.ok(term.rotateKeys(ctx))
-		if err := term.manageCertificates(ctx); !errors.Is(err, ctx.Err()) || l.raft.CommitIndex() != before {
+		if err := certificates.Run(ctx); !errors.Is(err, ctx.Err()) || l.raft.CommitIndex() != before {
 			t.Errorf("%d commands were committed: %v", l.raft.CommitIndex()-before, err)
 		}
 	})

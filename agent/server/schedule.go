@@ -346,10 +346,6 @@ func (s *Server) Decider() apiserver.Decider {
 	}
 }
 
-func healthInput(snap *state.Snapshot, now int64) health.Input {
-	return health.Input{Snap: snap, Now: now, Scheduler: sched.NewInspector(snap, now)}
-}
-
 func standings(snap *state.Snapshot, now int64) func(*state.Job) state.Standing {
 	return healthInput(snap, now).Standings()
 }

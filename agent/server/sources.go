@@ -17,13 +17,7 @@ func (t *term) newSources(ctx context.Context) *gitleader.Controller {
 	return gitleader.New(ctx, gitleader.Config{
 		Term: t.number, Snapshot: s.store.Snapshot, Now: t.clock.Now, Explain: sched.Explain, Unseal: trust.Open,
 		Tools: gitleader.ToolsFrom(ctx), DataDir: s.cfg.DataDir, Serve: s.serveSource, Logger: t.log,
-		Decrypt: func(snap *state.Snapshot, v *state.Variable) (*api.Variable, error) {
-			return apiserver.DecryptVariable(snap, v, trust.Open)
-		},
-		Commit: func(ctx context.Context, cmd state.Command) error {
-			_, _, err := s.commit(ctx, cmd)
-			return err
-		},
+		Decrypt: decryptVariable, Commit: t.commit,
 	})
 }
 

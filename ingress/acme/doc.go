@@ -4,6 +4,6 @@
 // thumbprint, so any node can serve it without knowing about the order. For DNS-01 challenges, it creates and removes
 // TXT records through a DNS provider.
 //
-// Package ingress/certplan decides when to order. A RenewalSchedule only tells it the times that the CA suggests
-// (RFC 9773).
+// Controller is the leader's loop. It orders the certificates that package ingress/certplan finds due, or that the CA
+// suggests renewing (RenewalSchedule, RFC 9773), and commits each result. All progress is in the cluster's state.
 package acme
