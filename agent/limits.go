@@ -3,6 +3,7 @@ package agent
 import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/internal/capped"
@@ -37,4 +38,20 @@ func (a *Agent) apiLimits() apiserver.Limits {
 	l.MaxJobMemory = capped.JobShare()
 	l.MaxNamespaceImages = int64(a.cfg.Limits.NamespaceImagesMB) << 20
 	return l
+}
+
+// raiseFileLimit raises the open file limit to the hard limit, because every watcher and every peer holds a socket.
+func raiseFileLimit(log hclog.Logger) {
+	var lim unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &lim); err != nil {
+		log.Warn("cannot read the open file limit", "error", err)
+		return
+	}
+	if lim.Cur >= lim.Max {
+		return
+	}
+	lim.Cur = lim.Max
+	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &lim); err != nil {
+		log.Warn("cannot raise the open file limit", "limit", lim.Max, "error", err)
+	}
 }

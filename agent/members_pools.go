@@ -16,7 +16,7 @@ import (
 )
 
 // An agent knows members from up to three sources: the pool of its site, the pool of the public nodes, and the requests
-// of package sitelink. The first source that lists a member as alive describes it.
+// of package sitemembers. The first source that lists a member as alive describes it.
 
 // siteView is derived from the pool of the site by members.run, periodically and after each change.
 type siteView struct {

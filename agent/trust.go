@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/auth/trust"
 	"github.com/drover-io/drover/backup"
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/state"
 )
 
@@ -188,4 +189,17 @@ func (a *Agent) retryJoin() []string {
 		return known.Seeds
 	}
 	return m.Servers
+}
+
+// Enrol joins this machine to a cluster as Open does, but does not open the rest of the agent. An agent started later
+// uses the stored keys.
+func Enrol(ctx context.Context, cfg config.Config, opts Options) error {
+	a, err := prepare(cfg, opts)
+	if err != nil {
+		return err
+	}
+	if err = a.openIdentity(ctx); err == nil {
+		err = a.openMembership(ctx)
+	}
+	return errors.Join(err, a.Close())
 }

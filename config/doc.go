@@ -3,7 +3,11 @@
 //
 // Keys lists every setting. The command line, the file decoder and the reference page are all derived from it.
 //
-// The package does not open the listeners or directories that the settings name. Package agent does that.
+// Load merges the Sources, and Validate checks the result. On a reload, Reload determines which changes a running agent
+// can apply. The files nomad_*.go explain Nomad's unsupported keys, and convert a Nomad agent's configuration.
+//
+// Settings belong to one agent, so they have no rows or handlers. Their flags are in cmd/drover/internal/daemon. The
+// package does not open the listeners or directories that the settings name. Package agent does that.
 //
 // # Adding a setting
 //

@@ -14,7 +14,7 @@ import (
 // maxReservedPorts limits the expansion of ranges such as "1-65535".
 const maxReservedPorts = 65535
 
-// set assigns a decoded value (see package values) to the key and records its origin.
+// set assigns a decoded value (see assign) to the key and records its origin.
 func (k Key) set(c *Config, v any, from string) error {
 	if err := assign(k.field(c), v); err != nil {
 		return err

@@ -3,11 +3,9 @@ package node
 import (
 	"context"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apiserver"
 	"github.com/drover-io/drover/images/imagenode"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/state"
 )
 
 var (
@@ -39,17 +37,4 @@ func (c *Client) openImages() *imagenode.Manager {
 		})
 	}
 	return nil
-}
-
-// readRegistryLogin implements runtime.Config.RegistryLogin.
-func (c *Client) readRegistryLogin(ctx context.Context, a *state.Alloc, host string) (user, secret string, err error) {
-	req := &api.NodeLoginRequest{NodeID: c.cfg.NodeID, AllocID: a.ID, Host: host}
-	err = c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
-		login, err := peer.NodeRegistryLogin(ctx, req)
-		if err == nil {
-			user, secret = login.Username, login.Password
-		}
-		return err
-	})
-	return user, secret, err
 }

@@ -183,3 +183,21 @@ func (t *term) skipTime(ctx context.Context, d time.Duration) error {
 	_, _, err := t.s.commit(ctx, state.NoteTime{Term: t.number, Time: t.clock.Now()})
 	return err
 }
+
+// TimeSkipper advances cluster time as if the leader had been idle for d. It fails once the leader's term has ended.
+// Only simulations use it.
+type TimeSkipper func(ctx context.Context, d time.Duration) error
+
+type timeSkipKey struct{}
+
+// WithTimeSkipReceiver returns a context for Agent.Run. The agent calls receive whenever it becomes the leader.
+func WithTimeSkipReceiver(ctx context.Context, receive func(TimeSkipper)) context.Context {
+	return context.WithValue(ctx, timeSkipKey{}, receive)
+}
+
+// offerTimeSkip passes skip to the receiver of ctx. Only simulations have one.
+func offerTimeSkip(ctx context.Context, skip TimeSkipper) {
+	if receive, ok := ctx.Value(timeSkipKey{}).(func(TimeSkipper)); ok {
+		receive(skip)
+	}
+}

@@ -122,7 +122,8 @@ func newTestLeader(t *testing.T) *testLeader {
 	l.voterPoll.Store(new(voterPoll))
 	clock := newClusterClock(l.load().Snapshot(), time.Now())
 	l.term.Store(&term{
-		s: l.Server, log: l.log, clock: clock, levels: newFeatureLevels(), fencing: liveness.NewSingletonLeases(time.Now()),
+		s: l.Server, log: l.log, clock: clock, levels: newFeatureLevels(),
+		fencing:  liveness.NewSingletonLeases(time.Now()),
 		upgrades: upgradeleader.New(upgradeleader.Config{Now: clock.Now}),
 	})
 	return l

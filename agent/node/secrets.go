@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/jobspecs/templates"
@@ -39,4 +40,33 @@ func (c *Client) readVariables(
 		}
 	}
 	return all, nil
+}
+
+// signIdentity requests the token of a task's workload identity from the servers.
+func (c *Client) signIdentity(ctx context.Context, allocID, task, name string) (token string, err error) {
+	req := &api.IdentityRequest{NodeID: c.cfg.NodeID, AllocID: allocID, Task: task, Name: name}
+	err = c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
+		resp, err := peer.NodeIdentity(ctx, req)
+		if err == nil {
+			token = resp.Token
+		}
+		return err
+	})
+	return token, err
+}
+
+// TaskListener returns the connections that tasks make to their API sockets, or nil on a simulated node.
+func (c *Client) TaskListener() net.Listener { return c.runner.TaskListener() }
+
+// readRegistryLogin implements runtime.Config.RegistryLogin.
+func (c *Client) readRegistryLogin(ctx context.Context, a *state.Alloc, host string) (user, secret string, err error) {
+	req := &api.NodeLoginRequest{NodeID: c.cfg.NodeID, AllocID: a.ID, Host: host}
+	err = c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
+		login, err := peer.NodeRegistryLogin(ctx, req)
+		if err == nil {
+			user, secret = login.Username, login.Password
+		}
+		return err
+	})
+	return user, secret, err
 }
