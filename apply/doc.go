@@ -1,5 +1,30 @@
-// Package apply decides whether the cluster refuses a version of a job, because running it would damage or lose
-// data. It consists of pure functions of a snapshot, so a plan and a registration get the same answer.
+// Package apply has the rules for turning submitted jobs into their next versions. Its folder also owns the description
+// of those changes, applications, and the stacks that follow Git.
 //
-// Only a change is refused. A stored job keeps running, and can be submitted again and scaled down.
+// This package refuses a version that would damage or lose data (data_guard*.go). Only a change is refused: a stored
+// job keeps running, and can be submitted again and scaled down. It also keeps unchanged pods, resolves Helm hooks,
+// chooses what a stopped job starts with, and finds the users of a variable. Its functions are pure, so a plan and a
+// registration get the same answer.
+//
+//	jobchange        describes the difference between two versions of a job
+//	prereq           lists what a cluster lacks for a set of jobs
+//	applications     groups jobs into applications, and derives their views
+//	git/stacksource  derives the settings, status and problems of a stack that follows Git
+//	git/gitleader    polls those sources on the leader, and applies new commits
+//	git/gitfetch     reads a directory of a repository, in a confined process
+//	git/gitapply     runs `drover apply` on that directory, in a confined process
+//	git/forge        posts the status of commits, and verifies webhooks
+//
+// The other parts are in these files:
+//
+//	rows        state/job_apply_many.go, state/job_stack.go, state/job_source.go
+//	wire types  api/stack*.go, api/applications.go, api/appview, api/deploy
+//	handlers    apiserver/stack*.go, apiserver/apply_*.go, apiserver/applications.go, apiserver/release*.go
+//	commands    cmd/drover/internal/apply
+//	wiring      agent/server/sources.go
+//
+// `drover apply` converts its files to jobs, has their images pinned, and sends them in one request. The handler in
+// apiserver/stacks.go calls [ResolveHooks] and [CheckKeepsData], and proposes one state.ApplyJobs, which stores the
+// jobs and the stack's version together. Package sched then deploys them. For a stack that follows Git, gitleader runs
+// the same command on each new commit of the directory.
 package apply

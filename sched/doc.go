@@ -16,23 +16,22 @@
 // previous one's commands. Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and Inspector are
 // read-only.
 //
-// [Reconcile] lists its rules, and docs/internals/deployments.md explains its parts and how to add a reason to wait:
+// [Reconcile] lists its rules and its parts. Below internal, constraint evaluates constraints and affinities, variables
+// and garbage are deciders, and histories tests sequences of events. The deciders of volumes are in
+// volumes/pool/poolplan.
 //
-//	Cursor       selects the jobs to evaluate             reconcile_cursor.go, reconcile_requeue.go
-//	jobDiff      compares a job with its allocations      reconcile_diff.go, reconcile_slots.go
-//	readiness    says how well an allocation works        reconcile_readiness.go
-//	versions     choose the version that a slot runs      reconcile_versions.go, reconcile_pod.go, reconcile_wake.go
-//	gates        delay steps, each for one reason         gate.go, gate_*.go, wait.go
-//	rollouts     track progress, promotion and failure    reconcile_rollout.go, reconcile_fail_fast.go
-//	replace      replaces allocations within the budget   reconcile_replace.go, reconcile_budget.go
-//	succession   keeps renamed groups until replaced      reconcile_predecessors.go, reconcile_displace.go
-//	fleet        caches the free resources of all nodes   fleet.go, fleet_capacity.go
-//	reservation  keeps a slot's capacity for it           reserve*.go
-//	search       finds the best node for an allocation    search.go, filter*.go, score*.go
-//	preemptor    evicts allocations of lower priority     preempt*.go
-//	jobQuota     enforces the namespace's quota           quota.go
-//	planBuilder  builds the plan within its size limits   reconcile_plan.go
-//	outcome      says when to evaluate the job again      reconcile_outcome.go
+// The other parts are in these files:
+//
+//	rows        state/job*.go, state/alloc*.go, state/deployment*.go, state/plan_*.go
+//	wire types  api/jobs.go, api/allocations.go, api/deployments.go
+//	handlers    apiserver/jobs.go, apiserver/allocations.go, apiserver/deployments.go
+//	commands    cmd/drover/internal/job, cmd/drover/internal/alloc
+//	wiring      agent/server/schedule.go
+//
+// When a job is stored, the leader runs a pass. Reconcile compares the job with its allocations, filters and scores the
+// nodes for each missing one, and returns a state.ApplyPlan. Every server verifies the plan while applying it, and
+// drops the placements that have become invalid. The nodes' reports then cause further passes, until no command is
+// left.
 //
 // # Adding a filter
 //
@@ -53,8 +52,8 @@
 //  1. Write a decider below internal, and export it in deciders.go. It must return no command once the state has
 //     converged, and none above the cluster's feature level. Voluntary stops belong in Reconcile, behind mayStop.
 //  2. List it in steps (agent/server/schedule.go) and above. A controller that does I/O or has its own interval gets a
-//     loop like that in network/netleader/relays.go instead. Start the loop in agent/server/leader.go, and pass the result
-//     of every attempt to term.observe, which raises a condition.
+//     loop in its subject's folder instead, like that in network/netleader/relays.go. Start the loop in
+//     agent/server/leader.go, and pass the result of every attempt to term.observe, which raises a condition.
 //
 // Test each of these with a story in testdata (go test ./sched -run Stories -rewrite), and a loop in agent/agenttest.
 package sched

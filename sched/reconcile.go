@@ -37,6 +37,24 @@ import (
 //     A completed batch allocation is never replaced. An allocation on a disconnected node is kept, because it may
 //     still be running. A group's disconnect block overrides the rules for down and disconnected nodes.
 //   - A singleton is placed only once every other allocation of its slot has stopped or is fenced (state.Excludes).
+//
+// docs/internals/deployments.md explains its parts, and how to add a reason to wait:
+//
+//	Cursor       selects the jobs to evaluate             reconcile_cursor.go, reconcile_requeue.go
+//	jobDiff      compares a job with its allocations      reconcile_diff.go, reconcile_slots.go
+//	readiness    says how well an allocation works        reconcile_readiness.go
+//	versions     choose the version that a slot runs      reconcile_versions.go, reconcile_pod.go, reconcile_wake.go
+//	gates        delay steps, each for one reason         gate.go, gate_*.go, wait.go
+//	rollouts     track progress, promotion and failure    reconcile_rollout.go, reconcile_fail_fast.go
+//	replace      replaces allocations within the budget   reconcile_replace.go, reconcile_budget.go
+//	succession   keeps renamed groups until replaced      reconcile_predecessors.go, reconcile_displace.go
+//	fleet        caches the free resources of all nodes   fleet.go, fleet_capacity.go
+//	reservation  keeps a slot's capacity for it           reserve*.go
+//	search       finds the best node for an allocation    search.go, filter*.go, score*.go
+//	preemptor    evicts allocations of lower priority     preempt*.go
+//	jobQuota     enforces the namespace's quota           quota.go
+//	planBuilder  builds the plan within its size limits   reconcile_plan.go
+//	outcome      says when to evaluate the job again      reconcile_outcome.go
 func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Command, next Cursor, wake int64) {
 	next, jobs := cur.advance(snap, now)
 	if len(jobs) == 0 {
