@@ -1,3 +1,3 @@
-// Package arch tests the structure of the repository: allowed imports, size limits, code style, and the links, length
-// and wording of the manual.
+// Package arch tests the structure of the repository: the direction of imports, size limits, code style, and the links,
+// length and wording of the manual.
 package arch

@@ -11,27 +11,27 @@ import (
 	"testing"
 )
 
-const legacyTexts = "internal/cause/legacy.go"
+const legacyTexts = "state/cause/legacy.go"
 
 // textReaders lists the other functions that may read a message, as "directory.function".
 var textReaders = []string{
 	// The text comes from a library or a program that offers no code.
-	"agent/config.ExplainBind", "gossip.join",
-	"api/server/internal/listing.badFilter", "cmd/drover/internal/cli.executeTemplate",
+	"config.ExplainBind", "gossip.join",
+	"apiserver/internal/listing.badFilter", "cmd/drover/internal/cli.executeTemplate",
 	"cmd/drover/internal/migrate.checkToken", "cmd/drover/internal/migrate.planNamespace",
-	"cmd/drover/internal/migrate.unreachable", "internal/hcltext.addHint", "internal/task/templates.toProblem",
+	"cmd/drover/internal/migrate.unreachable", "jobspecs/hcltext.addHint", "jobspecs/templates.toProblem",
 	"runtime/containerd.startError", "runtime/containerd.isCorrupt",
-	"runtime/containerd.explainStart", "runtime/containerd.isNameInUse", "trust/acme.newError",
-	"runtime/containerd.isWrongPlatform", "jobspecs/compose.withoutEnvLine", "api/server/internal/sso.exchanged",
+	"runtime/containerd.explainStart", "runtime/containerd.isNameInUse", "ingress/acme.newError",
+	"runtime/containerd.isWrongPlatform", "jobspecs/compose.withoutEnvLine", "auth/sso.exchanged",
 
 	// They compare two messages, to detect a change or a duplicate.
-	"cmd/drover/internal/job.printDependencyWait", "cmd/drover/internal/resource.newIngressList",
+	"cmd/drover/internal/job.printDependencyWait", "cmd/drover/internal/ingress.newIngressList",
 	"jobspecs.extraErrorf", "network.recordWireguardError", "runtime.report", "sched.updateBlocked",
 	"state.applyReportedState",
 
 	// They format a message for display.
 	"cmd/drover/internal/cli.FormatError", "cmd/drover/internal/cli.errorHint",
-	"cmd/drover/internal/cli.certificateHint", "internal/health/affected.Title",
+	"cmd/drover/internal/cli.certificateHint", "health/affected.Title",
 }
 
 var (
@@ -56,7 +56,7 @@ func TestDecisionsDoNotReadMessages(t *testing.T) {
 			}
 			for n := range ast.Preorder(fn) {
 				if readsMessage(n) {
-					t.Errorf("%s: %s reads the text of a message; use a typed error or a code from internal/cause",
+					t.Errorf("%s: %s reads the text of a message; use a typed error or a code from state/cause",
 						fset.Position(n.Pos()), fn.Name)
 				}
 			}

@@ -208,10 +208,14 @@ func undocumented(t *testing.T, path string, d *ast.GenDecl) {
 // the other packages are initialized, which main cannot do.
 const earlyDispatch = "cmd/drover/internal/early/early_linux.go"
 
+// purePackages take the time as an argument, as all of sched does.
+var purePackages = strings.Fields(`state status/order health autoscale nodes ingress/certplan network/sites
+	volumes/csi/csiplan volumes/locality volumes/pool/poolplan`)
+
 func TestForbiddenCalls(t *testing.T) {
 	fset, all := sources(t)
 	for _, s := range all {
-		pure := s.dir == "state" || topFolder(s.dir) == "sched"
+		pure := topFolder(s.dir) == "sched" || slices.Contains(purePackages, s.dir)
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			switch x := n.(type) {
 			case *ast.GoStmt:

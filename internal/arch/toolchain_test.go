@@ -8,13 +8,16 @@ import (
 
 // TestApplyDoesNotFollowTheToolchain checks the packages that read the text of users while an entry is applied.
 func TestApplyDoesNotFollowTheToolchain(t *testing.T) {
-	helpers := []string{"internal/ingress/entrypoint", "internal/ingress/rule", "internal/task/sources"}
+	exempt := []string{
+		"state/internal/stabletext",  // pins these functions
+		"state/netshare",             // changes the case of its own constants
+		"state/node_certificates.go", // reads certificates on the node
+	}
 	unstable := []string{"strings.ToLower", "strings.ToUpper", "strings.EqualFold", "syntax.Parse", "idna.Lookup"}
 
 	fset, all := sources(t)
 	for _, s := range all {
-		isApplied := topFolder(s.dir) == "state" || slices.Contains(helpers, s.dir)
-		if s.test || !isApplied {
+		if s.test || topFolder(s.dir) != "state" || slices.Contains(exempt, s.dir) || slices.Contains(exempt, s.path) {
 			continue
 		}
 
