@@ -86,7 +86,7 @@ deps-ui:
 	@WITH_UI=1 bash dist/deps.sh
 	@WITH_TESTS=1 UI=required bash dist/ui.sh
 
-test-ui: deps-ui build ## lint the web UI and test it in Chromium against real agents; screenshots go to bin/ui
+test-ui: deps-ui build ## lint the web UI and test it in Chromium against real agents (SCREENSHOTS=1 saves every page in bin/ui)
 	@cd ui && npm run --silent lint
 	@$(BUILD) -o $(BIN)/ui-cluster ./e2e/ui
 	@cd ui && node --test --test-reporter=spec test/ui.test.mjs

@@ -31,7 +31,7 @@ if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v gcc >/dev/null || missing+=(gcc libc6-dev) # the race detector needs cgo
 fi
 if [ "${WITH_UI:-}" = 1 ]; then
-  command -v chromium >/dev/null || missing+=(chromium)
+  command -v chromium-headless-shell chromium >/dev/null || missing+=(chromium-headless-shell)
   command -v pebble >/dev/null || missing+=(pebble)
   command -v git >/dev/null || missing+=(git)
   command -v busybox >/dev/null || missing+=(busybox-static) # the shell of the test's image

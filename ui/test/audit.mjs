@@ -28,7 +28,7 @@ const withoutContrast = { rules: { "color-contrast": { enabled: false } } };
 
 /**
  * Audits what a tab shows in both themes and at both widths, and returns the findings. Themes differ only in color, and widths
- * only in layout. It saves a screenshot of each.
+ * only in layout. With SCREENSHOTS=1, it saves a screenshot of each.
  */
 export async function auditTab(tab, name) {
   const findings = [];
@@ -39,7 +39,9 @@ export async function auditTab(tab, name) {
     if (subjects[name]) await tab.locator(subjects[name]).scrollIntoViewIfNeeded();
     for (const colorScheme of ["light", "dark"]) {
       await tab.emulateMedia({ colorScheme });
-      await tab.screenshot({ path: `${screenshotDir}${name}-${colorScheme}-${width}.png` });
+      await tab.evaluate(() => new Promise(requestAnimationFrame)); // the page has adapted to the size and the theme
+      if (process.env.SCREENSHOTS) await tab.screenshot({ path: `${screenshotDir}${name}-${colorScheme}-${width}.png` });
+
       const options =
         width === "390" ? colorScheme === "light" && withoutContrast : colorScheme === "light" ? {} : contrastOnly;
       if (options)

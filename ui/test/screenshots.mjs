@@ -4,7 +4,7 @@
 //   --full             whole pages, instead of their first screen
 //   --developer        the pages of applications as developer@shop sees them
 //   --manual           replaces the pictures in docs/images
-import { mkdirSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { chromium } from "playwright-core";
@@ -16,8 +16,10 @@ export const screenshotDir = fileURLToPath(new URL("../../bin/ui/", import.meta.
 const manualDir = fileURLToPath(new URL("../../docs/images/", import.meta.url));
 export const viewports = { 1440: { width: 1440, height: 960 }, 390: { width: 390, height: 844 } };
 
-export const launch = (args = []) =>
-  chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--disable-gpu", ...args] });
+// The headless shell needs much less CPU time than the whole browser, but only Debian packages it.
+const executablePath = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"].find(existsSync);
+
+export const launch = (args = []) => chromium.launch({ executablePath, args: ["--disable-gpu", ...args] });
 
 /**
  * Reports whether a console message shows a bug in the page. An agent responds with 5xx while it cannot reach another
