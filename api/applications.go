@@ -24,3 +24,21 @@ func applicationRoutes() []Route {
 		},
 	}
 }
+
+// releaseRoutes returns the routes of the versions of applications. They serve the web UI, and have no client methods.
+func releaseRoutes() []Route {
+	return []Route{
+		{
+			Name: "release.list", Method: get, Path: "/v1/releases/{id}",
+			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Blocking: true,
+			Query: []string{"is_stack"}, Response: reflect.TypeFor[appview.ReleaseList](),
+			Doc: "list the versions of a job or stack, with their outcomes and changes",
+		},
+		{
+			Name: "release.plan", Method: get, Path: "/v1/revert-plan/{id}",
+			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader,
+			Query: []string{"is_stack", "to"}, Response: reflect.TypeFor[appview.RollbackPlan](),
+			Doc: "describe what the revert of a job or stack would do",
+		},
+	}
+}

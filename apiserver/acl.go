@@ -101,7 +101,8 @@ func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
 		return api.NewError(api.CodeNotFound, "create it with `drover namespace apply`",
 			"namespace %.100q not found", namespace)
 	} else if namespace != "" {
-		return api.NewError(api.CodeNotFound, strings.Join(auth.ScopablePolicies(), ", ")+" can be limited to a namespace",
+		return api.NewError(api.CodeNotFound,
+			strings.Join(auth.ScopablePolicies(), ", ")+" can be limited to a namespace",
 			"policy %.100q not found", name)
 	}
 	if name == auth.PolicyCatalog {
@@ -171,7 +172,8 @@ func (c *call) checkPolicyDeletion(snap *state.Snapshot) error {
 
 	for i := range snap.Invitations() {
 		if i.Uses != 0 && i.Until() > c.clusterNow(snap) && slices.Contains(i.Policies, c.id()) {
-			return api.NewError(api.CodeConflict, "revoke it first with "+wording.InlineCommand("invite revoke", "", i.ID),
+			return api.NewError(api.CodeConflict,
+				"revoke it first with "+wording.InlineCommand("invite revoke", "", i.ID),
 				"the invitation of %s would grant the built-in policy %s instead", i.User, c.id())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apply"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/runtime/netguard"
 	"github.com/drover-io/drover/state"
@@ -230,4 +231,26 @@ func withoutRunFields(snap *state.Snapshot, job *state.Job) (warnings []string) 
 	job.ParentID, job.Payload, job.DispatchIdempotencyToken = "", "", ""
 	return []string{"ParentID, Payload and DispatchIdempotencyToken are ignored, because only servers set them; " +
 		"to start a run, use `drover job dispatch` or `drover job periodic force`"}
+}
+
+// checkKeepsData refuses a command that stores a version of a job which would damage or lose data.
+func checkKeepsData(snap *state.Snapshot, cmd state.Command) error {
+	var change apply.Change
+	switch cmd := cmd.(type) {
+	case state.RegisterJob:
+		change.Scales = cmd.Scales
+	case state.ApplyJobs:
+		change.Stops = cmd.Stops
+	case state.RevertStack:
+	default:
+		return nil
+	}
+
+	for _, a := range storedJobs(snap, cmd) {
+		change.Job = a.Job
+		if err := apply.CheckKeepsData(snap, change); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -74,7 +74,8 @@ func (c *call) nomadVolume(snap *state.Snapshot, v *state.Volume) api.CSIVolume 
 // csiRow returns the row of a CSI volume, and an error for a volume of another type.
 func csiRow(e *volumeEntry, err error) (*state.Volume, error) {
 	if err == nil && (e.row == nil || e.row.CSI == nil) {
-		err = api.NewError(api.CodeConflict, "see "+wording.InlineCommand("volume status", e.owner.Namespace, e.owner.Name),
+		err = api.NewError(api.CodeConflict,
+			"see "+wording.InlineCommand("volume status", e.owner.Namespace, e.owner.Name),
 			"volume %s is of type %s, not csi", e.owner.Name, e.kind)
 	}
 	if err != nil {

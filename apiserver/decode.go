@@ -32,7 +32,8 @@ func decode(data []byte, into any, strict bool) error {
 	if data = overload.TrimBOM(data); len(bytes.TrimSpace(data)) == 0 {
 		data = []byte("{}")
 	}
-	if _, err := overload.MeasureBody(data, state.MaxAppliedBytes); err != nil { // admitBody checks the route's own limits
+	// admitBody checks the route's own limits.
+	if _, err := overload.MeasureBody(data, state.MaxAppliedBytes); err != nil {
 		return err
 	}
 

@@ -1,9 +1,22 @@
 // Package apiserver serves the HTTP API defined in package api. It runs on every agent.
 //
-// The package implements the route handlers, authorization, forwarding between agents, blocking queries, the views
-// computed from stored rows, and the OpenAPI document. It does not schedule, store data or parse job files, and it
-// imports none of the packages that do, apart from state. Backend lists what it needs from an agent: an interface for
-// each larger subject, and many single functions and values.
+// The package implements the route handlers, authorization, forwarding between agents, blocking queries and the views
+// computed from stored rows. A handler's file starts with the name of its resource. It leaves the rules of a subject to
+// that subject's folder. Backend lists what it needs from a running agent, such as the state, the Raft log and the
+// scheduler's queries: an interface for each larger subject, and many single functions and values.
+//
+//	nomad                translates the requests and responses of Nomad's clients
+//	consul               serves a read-only subset of Consul's HTTP API and DNS interface
+//	consul/catalog       derives its rows on the servers
+//	consul/consulports   opens its ports
+//	internal/evaluation  derives Nomad's evaluations from jobs
+//	internal/listing     filters, sorts and paginates lists
+//	internal/openapi     generates the OpenAPI document
+//	internal/overload    limits concurrent work and the memory for bodies, and caches responses
+//
+// A request passes through handle (server.go), which checks its parameters, and dispatch (dispatch.go), which
+// authorizes it, reads its body and chooses its target (targets.go). The handler of a read gets a snapshot, after the
+// wait of a blocking query (blocking.go). That of a write proposes a command, which admission.go checks first.
 //
 // Any agent accepts any request. It either serves the request or forwards it, once, to the leader or to the node of the
 // allocation. An agent that cannot serve a forwarded request names the correct target, which the first agent then

@@ -257,7 +257,8 @@ func TestEventTopics(t *testing.T) {
 				t.Errorf("%q: next is %q, want %q", query, e.Next, hint)
 			}
 		}
-		readers := new(auth.RightsCache).Of(h.agents["s1"].store.Snapshot(), &state.ACLToken{Policies: []string{"deployer"}})
+		deployer := &state.ACLToken{Policies: []string{"deployer"}}
+		readers := new(auth.RightsCache).Of(h.agents["s1"].store.Snapshot(), deployer)
 		f, err := newEventFilter(grant{Rights: readers}, "default", nil)
 		if err != nil || f.matches(&state.Event{Topic: state.TopicCluster}) ||
 			!f.matches(&state.Event{Topic: state.TopicJob, Namespace: "default"}) {

@@ -59,7 +59,8 @@ func (c *call) checkStopKeepsData() error {
 	}
 
 	remedy := fmt.Sprintf("to replace it and move that data into a volume, update the job, or run %s and %s",
-		wording.InlineCommand("job stop", a.Namespace, a.JobID), wording.InlineCommand("job start", a.Namespace, a.JobID))
+		wording.InlineCommand("job stop", a.Namespace, a.JobID),
+		wording.InlineCommand("job start", a.Namespace, a.JobID))
 	return api.NewError(api.CodeConflict, remedy,
 		"replacing allocation %.8s can delete the data that it has in its image's VOLUME", a.ID)
 }

@@ -72,7 +72,8 @@ func (c *call) selectContexts(name string, supports func(searchContext) bool) ([
 		}
 	}
 	if name != "" && !slices.Contains(names, name) {
-		next := cmp.Or(listing.DidYouMean(wording.Nearest(name, names)), "valid contexts are "+strings.Join(names, ", "))
+		next := cmp.Or(listing.DidYouMean(wording.Nearest(name, names)),
+			"valid contexts are "+strings.Join(names, ", "))
 		return nil, api.NewError(api.CodeInvalid, next, "unknown search context %q", name)
 	}
 	return out, nil

@@ -117,7 +117,8 @@ func planReplacement(snap *state.Snapshot, unit []string, v *state.Volume, snaps
 
 		if key != own && lacks(key) {
 			next.Snapshot, next.Unmatched = "", true
-			neverReplaced := old.KeepAs == snapshot && !state.IsUndoNameForBackup(snapshot) // a cancel can come too late
+			// A cancel can come too late.
+			neverReplaced := old.KeepAs == snapshot && !state.IsUndoNameForBackup(snapshot)
 			if neverReplaced {
 				plan.after[key] = state.PendingRestore{}
 			}

@@ -41,9 +41,10 @@ func (c *call) checkRestore(snap *state.Snapshot, r *state.SnapshotRestore) (sto
 	for _, restored := range r.Volumes {
 		v := snap.Volume(restored.Volume)
 		if n := snap.Node(v.NodeID); !n.TakesWork() && len(snap.PrimaryUsers(v)) > 0 {
-			return nil, api.NewError(api.CodeConflict, "see "+wording.InlineCommand("node status", "", n.Name)+", or stop "+
-				"the jobs first", "the jobs of volume %s could not start again, because node %s accepts no new "+
-				"allocations", v.Name, n.Name)
+			return nil, api.NewError(api.CodeConflict,
+				"see "+wording.InlineCommand("node status", "", n.Name)+", or stop the jobs first",
+				"the jobs of volume %s could not start again, because node %s accepts no new allocations",
+				v.Name, n.Name)
 		}
 	}
 	return stops, nil

@@ -161,7 +161,8 @@ func TestConcurrentSnapshotRestores(t *testing.T) {
 			return slices.Compact(previous), snap.AwaitsDataOn("data", "c1") || snap.AwaitsDataOn("wal", "c1")
 		}
 
-		if names, waits := restore("monday", "monday"); waits || len(names) != 1 || !state.IsCompleteUndoName(names[0]) {
+		if names, waits := restore("monday", "monday"); waits || len(names) != 1 ||
+			!state.IsCompleteUndoName(names[0]) {
 			t.Errorf("one snapshot: the previous contents are in %q, and the job waits: %t", names, waits)
 		}
 		if _, waits := restore("monday", "friday"); !waits {

@@ -132,7 +132,8 @@ func decodeBody[T any](x *exchange) (*T, error) {
 		data = []byte("{}")
 	}
 	out := new(T)
-	if err := jsonv2.UnmarshalDecode(overload.NewDecoder(dropUnset(data, reflect.TypeFor[T]()), true), out); err != nil {
+	decoder := overload.NewDecoder(dropUnset(data, reflect.TypeFor[T]()), true)
+	if err := jsonv2.UnmarshalDecode(decoder, out); err != nil {
 		if name, unknown := overload.UnknownField(err); unknown {
 			return nil, api.NewError(api.CodeInvalid, "omit it", "the field %q is not supported", name)
 		}

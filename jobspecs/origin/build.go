@@ -116,7 +116,7 @@ func namesOtherImage(before, after *state.Task, source *state.Submission) bool {
 	old, ref := parse(before), parse(after)
 	image, _ := after.TaskImage()
 	isWritten := ref.Digest != "" && source != nil && strings.Contains(source.Source, image)
-	return old.Name != ref.Name || isWritten && old.Digest != ref.Digest
+	return old.Name != ref.Name || (isWritten && old.Digest != ref.Digest)
 }
 
 // Project identifies the source of a build across checkouts. Its fields are hashes, or "" if they are unknown.

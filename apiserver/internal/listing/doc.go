@@ -1,2 +1,3 @@
-// Package listing filters, sorts and paginates the lists that the API returns.
+// Package listing filters, sorts and paginates the lists that the API returns. It also looks up the JSON fields of Go
+// types, and suggests corrections for misspelled names.
 package listing

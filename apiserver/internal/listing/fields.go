@@ -7,8 +7,6 @@ import (
 	"strings"
 )
 
-// This file looks up the JSON fields of Go types and suggests corrections for misspelled names.
-
 // FieldsByJSONName returns the fields of a struct by JSON name, following the rules of encoding/json.
 func FieldsByJSONName(t reflect.Type) map[string]reflect.StructField {
 	out := map[string]reflect.StructField{}

@@ -11,11 +11,6 @@ import (
 	"github.com/drover-io/drover/internal/sizeof"
 )
 
-// This file reads JSON request bodies within a memory budget that all listeners of an agent share.
-//
-// A request reserves memory twice: for its bytes before they arrive, and for its values before they are decoded. A slow
-// sender therefore holds only the smaller amount.
-
 // Limits on the contents of a body. Real jobs have more than 16 bytes per value, and few lists.
 const (
 	maxValues   = 131_072
@@ -51,7 +46,10 @@ func MeasureBody(data []byte, maxBytes int64) (sizeof.JSONSize, error) {
 	return size, nil
 }
 
-// Budget is the memory of one agent for request bodies.
+// Budget is the memory of one agent for request bodies, which all its listeners share.
+//
+// A request reserves memory twice: for its bytes before they arrive, and for its values before they are decoded. A slow
+// sender therefore holds only the smaller amount.
 type Budget struct{ received, decoded limit.Pool }
 
 // NewBudget returns an unused budget.
@@ -83,7 +81,7 @@ func (r *Reservation) Release() {
 
 type contextKey struct{}
 
-// WithReservation returns a context in which Read and Admit use r. Without one they reserve nothing.
+// WithReservation returns a context in which ReadBody and AdmitBody use r. Without one they reserve nothing.
 func WithReservation(ctx context.Context, r *Reservation) context.Context {
 	return context.WithValue(ctx, contextKey{}, r)
 }
@@ -94,8 +92,8 @@ func ReservationFrom(ctx context.Context) *Reservation {
 	return r
 }
 
-// ReadBody reads a body of the given length, which is negative if it is unknown. The caller limits in to maxBytes. After an
-// error, Read returns the bytes that it has consumed.
+// ReadBody reads a body of the given length, which is negative if it is unknown. The caller limits in to maxBytes.
+// After an error, it returns the bytes that it has consumed.
 func ReadBody(ctx context.Context, in io.Reader, length, maxBytes int64) ([]byte, error) {
 	head, err := io.ReadAll(io.LimitReader(in, unreservedBytes))
 	if err != nil || len(head) < unreservedBytes {

@@ -9,8 +9,6 @@ import (
 	"github.com/drover-io/drover/internal/keylock"
 )
 
-// This file implements the response cache of the API server.
-
 // Cache holds the most recently used values by key. It is safe for concurrent use. Values are shared between callers,
 // who must not modify them.
 type Cache[K comparable, V any] struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestSentence(t *testing.T) {
+func TestEventSentence(t *testing.T) {
 	alloc := func(desired, client string, change func(*state.Alloc)) state.EventPayload {
 		a := &state.Alloc{AllocGroup: new(state.AllocGroup), AllocNode: new(state.AllocNode)}
 		a.Name, a.NodeName = "web.app[0]", "n1"

@@ -10,37 +10,36 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file describes events in short sentences, for people who read the list of events.
-
-// eventSentence says what happened in an event, such as "web.app[0] failed on n1: exit code 1".
+// eventSentence says what happened in an event, such as "web.app[0] failed on n1: exit code 1". It is for
+// people who read the list of events.
 func eventSentence(e *state.Event) string {
 	switch p := e.Payload; {
 	case p.Allocation != nil:
-		return allocation(e.Type, p.Allocation)
+		return allocSentence(e.Type, p.Allocation)
 	case p.Job != nil:
-		return job(e.Type, p.Job)
+		return jobSentence(e.Type, p.Job)
 	case p.Node != nil:
-		return node(e.Type, p.Node)
+		return nodeSentence(e.Type, p.Node)
 	case p.Service != nil:
-		return service(e.Type, p.Service)
+		return serviceSentence(e.Type, p.Service)
 	case p.Image != nil:
 		name := cmp.Or(strings.Join(p.Image.Names, ", "), p.Image.Digest[:min(len(p.Image.Digest), 19)])
-		return other(e.Type, name)
+		return namedSentence(e.Type, name)
 	case p.Volume != nil:
-		return because(other(e.Type, p.Volume.Name), p.Volume.Problem)
+		return withReason(namedSentence(e.Type, p.Volume.Name), p.Volume.Problem)
 	}
-	return other(e.Type, e.Key)
+	return namedSentence(e.Type, e.Key)
 }
 
-// because appends a reason, if there is one.
-func because(sentence, reason string) string {
+// withReason appends a reason, if there is one.
+func withReason(sentence, reason string) string {
 	if reason == "" {
 		return sentence
 	}
 	return sentence + ": " + reason
 }
 
-func allocation(eventType string, a *state.Alloc) string {
+func allocSentence(eventType string, a *state.Alloc) string {
 	on := func(what string) string {
 		return fmt.Sprintf("%s %s on %s", a.Name, what, cmp.Or(a.NodeName, a.NodeID))
 	}
@@ -50,9 +49,9 @@ func allocation(eventType string, a *state.Alloc) string {
 	case eventType == state.EventAllocRemoved:
 		return a.Name + " was garbage collected"
 	case eventType == state.EventAllocDesired && a.TerminalClient():
-		return because(on("was retired"), a.DesiredDescription)
+		return withReason(on("was retired"), a.DesiredDescription)
 	case a.ClientStatus == state.ClientFailed:
-		return because(on("failed"), cmp.Or(crashReason(a), a.ClientDescription))
+		return withReason(on("failed"), cmp.Or(crashReason(a), a.ClientDescription))
 	case a.ClientStatus == state.ClientLost:
 		return on("was lost")
 	case a.ClientStatus == state.ClientUnknown:
@@ -62,14 +61,14 @@ func allocation(eventType string, a *state.Alloc) string {
 	case a.ClientStatus == state.ClientComplete:
 		return on("stopped")
 	case a.DesiredStatus != state.DesiredRun:
-		return because(on("is stopping"), a.DesiredDescription)
+		return withReason(on("is stopping"), a.DesiredDescription)
 	}
-	what, reason := liveState(a)
-	return because(on(what), reason)
+	what, reason := liveAllocState(a)
+	return withReason(on(what), reason)
 }
 
-// liveState describes an allocation that should be running.
-func liveState(a *state.Alloc) (what, reason string) {
+// liveAllocState describes an allocation that should be running.
+func liveAllocState(a *state.Alloc) (what, reason string) {
 	switch crash := crashReason(a); {
 	case crash != "":
 		return "crashed", crash
@@ -94,7 +93,7 @@ func crashReason(a *state.Alloc) string {
 	return ""
 }
 
-func job(eventType string, j *state.Job) string {
+func jobSentence(eventType string, j *state.Job) string {
 	switch {
 	case eventType == state.EventJobRemoved:
 		return "Job " + j.ID + " was deleted"
@@ -103,14 +102,14 @@ func job(eventType string, j *state.Job) string {
 	case eventType == state.EventJobRegistered && j.ParentID != "":
 		return "Job " + j.ParentID + " started run " + strings.TrimPrefix(j.ID, j.ParentID+"/")
 	case eventType == state.EventJobRegistered:
-		return because(fmt.Sprintf("Version %d of job %s was submitted", j.Version, j.ID), j.Reason)
+		return withReason(fmt.Sprintf("Version %d of job %s was submitted", j.Version, j.ID), j.Reason)
 	case j.Blocked != nil && !j.Stop:
-		return because("Job "+j.ID+" cannot be placed", j.Blocked.Reason)
+		return withReason("Job "+j.ID+" cannot be placed", j.Blocked.Reason)
 	}
 	return "The status of job " + j.ID + " changed"
 }
 
-func node(eventType string, n *state.Node) string {
+func nodeSentence(eventType string, n *state.Node) string {
 	subject := "Node " + n.Name
 	switch {
 	case eventType == state.EventNodeRegistration:
@@ -124,18 +123,18 @@ func node(eventType string, n *state.Node) string {
 	case eventType == state.EventNodeDrain:
 		return subject + " is no longer draining"
 	}
-	return because(subject+" is "+n.Status, n.StatusDescription)
+	return withReason(subject+" is "+n.Status, n.StatusDescription)
 }
 
-func service(eventType string, s *state.ServiceRegistration) string {
+func serviceSentence(eventType string, s *state.ServiceRegistration) string {
 	if eventType == state.EventServiceDeregistration {
 		return s.AllocName + " left service " + s.ServiceName
 	}
 	return s.AllocName + " registered with service " + s.ServiceName
 }
 
-// other describes an event that needs only the name of its object.
-func other(eventType, name string) string {
+// namedSentence describes an event that needs only the name of its object.
+func namedSentence(eventType, name string) string {
 	switch eventType {
 	case state.EventClusterLeader:
 		return "The servers elected a leader"
