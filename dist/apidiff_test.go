@@ -38,7 +38,8 @@ func releasedModule(t *testing.T) string {
 		"state/state.go": "package state\nfunc Open() {}\n",
 	}
 	for _, name := range []string{"go.mod", "go.sum", "dist/apidiff.sh", "internal/testing/typecheck/main.go",
-		"internal/testing/typecheck/load.go", "internal/testing/typecheck/stable.go"} {
+		"internal/testing/typecheck/load.go", "internal/testing/typecheck/stable.go",
+		"internal/testing/typecheck/compare.go"} {
 		text, err := os.ReadFile(filepath.Join("..", name))
 		if err != nil {
 			t.Fatal(err)
