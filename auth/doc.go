@@ -1,6 +1,7 @@
-// Package auth decides who a caller is and what it may do. The package itself compiles the policies of a token into
-// Rights, the set of its permissions. It defines what access levels and capabilities grant, which rule applies to a
-// namespace, and the built-in policies. It reads no clock, and Rights are safe for concurrent use.
+// Package auth decides what a caller may do. The package itself compiles the policies of a token into Rights, the set
+// of its permissions. It defines what access levels and capabilities grant, which rule applies to a namespace, and the
+// built-in policies. It reads no clock, and Rights are safe for concurrent use. Package state decides whether an ACL
+// token has expired.
 //
 // The subpackages are:
 //

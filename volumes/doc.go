@@ -4,7 +4,7 @@
 // A directory either exists completely or not at all: a copy is staged under a temporary name, and renamed once it is
 // on disk. The caller chooses a directory name that is never reused, so a delayed operation cannot affect another copy.
 // A symbolic link with the volume's name points to its current directory. Export and Import exchange its contents with
-// users as tar archives. The package uses neither the network nor the clock.
+// users as tar archives. The package does not use the network.
 //
 //	dirvolume        creates, moves and deletes directories, on the leader and on nodes
 //	pool             stores pool volumes: ext4 images on an XFS file system

@@ -20,8 +20,8 @@ const (
 // Problems reports the visible stacks that follow Git and do not run its newest commit. now and the times in the
 // result are cluster times.
 func Problems(
-	snap *state.Snapshot, now int64, visible func(namespace string,
-	) bool) (problems, warnings []state.Problem) {
+	snap *state.Snapshot, now int64, visible func(namespace string) bool,
+) (problems, warnings []state.Problem) {
 	for src := range snap.StackSources("*") {
 		if visible(src.Namespace) {
 			problems = append(problems, sourceProblems(src, now)...)
