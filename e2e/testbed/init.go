@@ -9,8 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
+
+	"github.com/moby/sys/mountinfo"
 )
 
 // request is a command for a machine's init, sent as one line of JSON.
@@ -89,11 +92,31 @@ func prepare(args []string) error {
 		""); err != nil {
 		return fmt.Errorf("mount /proc: %w", err)
 	}
+	if err := detachBelow("/run"); err != nil {
+		return err
+	}
 	if err := syscall.Mount("tmpfs", "/run", "tmpfs", syscall.MS_NOSUID|syscall.MS_NODEV, "mode=755"); err != nil {
 		return fmt.Errorf("mount /run: %w", err)
 	}
 	if err := syscall.Mount(args[0], "/proc/sys/kernel/random/boot_id", "", syscall.MS_BIND, ""); err != nil {
 		return fmt.Errorf("mount boot ID: %w", err)
+	}
+	return nil
+}
+
+// detachBelow drops this machine's copies of the host's mounts below a directory. Covering them would leave them in the
+// mount table, where `drover uninstall` would find the containers of other tests.
+func detachBelow(dir string) error {
+	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
+	if err != nil {
+		return fmt.Errorf("list the mounts below %s: %w", dir, err)
+	}
+
+	for _, m := range slices.Backward(mounts) {
+		// This fails if the host has removed the mount point meanwhile, or if a user namespace has locked the mount.
+		if m.Mountpoint != dir {
+			_ = syscall.Unmount(m.Mountpoint, syscall.MNT_DETACH)
+		}
 	}
 	return nil
 }
