@@ -35,8 +35,7 @@ type queue struct {
 
 // testOrder moves the longest packages to the front, and removes internal/arch, which `make check` runs.
 func testOrder(packages []string) []string {
-	long := []string{simulation, "./cmd/drover", "./apiserver", "./e2e", "./runtime/containerd",
-		"./backup/backupleader", "./backup/backupnode"}
+	long := []string{simulation, "./cmd/drover", "./apiserver", "./e2e", "./runtime/containerd"}
 	return append(long, slices.DeleteFunc(packages, func(p string) bool {
 		return slices.Contains(long, p) || p == "./internal/arch"
 	})...)
@@ -76,36 +75,17 @@ func firstTier(packages []string, cacheable map[string]bool) []queue {
 	return []queue{{2, []command{fresh, cached, smoke}}, {2, simulationShards(cached.cached)}}
 }
 
-// The simulated clusters run in two processes, each with half of the cores. On two cores, that saves the time that
-// threads spend waking each other.
-const firstShard = "^Test[A-Q]"
-
-func halfOfTheCores() string { return fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.GOMAXPROCS(0)/2)) }
-
-// simulationShards returns the short tests of the simulated clusters.
+// simulationShards runs the short tests of the simulated clusters in two processes, each with half of the cores. On two
+// cores, that saves the time that threads spend waking each other.
 func simulationShards(cached bool) (shards []command) {
-	for _, selection := range []string{"-run=" + firstShard, "-skip=" + firstShard} {
+	const firstHalf = "^Test[A-Q]"
+
+	for _, selection := range []string{"-run=" + firstHalf, "-skip=" + firstHalf} {
 		c := shortTests([]string{simulation})
 		c.cached = cached
 		c.flags = append(c.flags, selection)
-		c.env = append(c.env, halfOfTheCores())
+		c.env = append(c.env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.GOMAXPROCS(0)/2)))
 		shards = append(shards, c)
-	}
-	return shards
-}
-
-// shard divides a command that names its tests.
-func shard(c command) (shards []command) {
-	isFirst := regexp.MustCompile(firstShard).MatchString
-	isSecond := func(name string) bool { return !isFirst(name) }
-
-	for _, omit := range []func(string) bool{isSecond, isFirst} {
-		part := c
-		part.env = slices.Concat(c.env, []string{halfOfTheCores()})
-		part.tests = slices.DeleteFunc(slices.Clone(c.tests), omit)
-		if len(part.tests) > 0 {
-			shards = append(shards, part)
-		}
 	}
 	return shards
 }
@@ -116,7 +96,7 @@ func shortTests(packages []string) command {
 
 // secondTier returns what firstTier leaves out. slow holds the names of the slow tests by package.
 func secondTier(packages []string, slow map[string][]string) []queue {
-	waiting, computing := queue{parallel: 3}, queue{parallel: 3}
+	waiting, computing := queue{parallel: 3}, queue{parallel: 2}
 	for _, pkg := range packages {
 		if len(slow[pkg]) == 0 && !onlySlow(pkg) {
 			continue
@@ -126,14 +106,10 @@ func secondTier(packages []string, slow map[string][]string) []queue {
 		if pkg == "./e2e" {
 			c.flags = []string{"-skip=" + pattern([]string{smokeTest})}
 		}
-
-		switch {
-		case mostlyWaits(pkg):
+		if mostlyWaits(pkg) {
 			c.flags = append(c.flags, defaultGC)
 			waiting.commands = append(waiting.commands, c)
-		case pkg == simulation:
-			computing.commands = append(computing.commands, shard(c)...)
-		default:
+		} else {
 			computing.commands = append(computing.commands, c)
 		}
 	}

@@ -96,15 +96,3 @@ func TestTiersRunEveryTestOnce(t *testing.T) {
 		t.Errorf("got summary\n%swant one skip with its reason, and 3 slow tests", got)
 	}
 }
-
-func TestSecondTierShardsTheSimulation(t *testing.T) {
-	slow := map[string][]string{simulation: {"TestChecks", "TestSoak/2", "TestKeyRotation"}}
-
-	var got [][]string
-	for _, c := range secondTier([]string{simulation}, slow)[1].commands {
-		got = append(got, c.tests)
-	}
-	if diff := cmp.Diff([][]string{{"TestChecks", "TestKeyRotation"}, {"TestSoak/2"}}, got); diff != "" {
-		t.Errorf("tests of the shards (-want +got):\n%s", diff)
-	}
-}
