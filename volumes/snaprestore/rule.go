@@ -1,0 +1,185 @@
+package snaprestore
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/imagevolume"
+)
+
+// Slot is the place of one allocation of a group: its index or, in a job that runs on every node, its node.
+type Slot struct {
+	Index  int
+	NodeID string
+}
+
+// SlotOf returns the slot of a job's allocation with an index on a node.
+func SlotOf(j *state.Job, index int, nodeID string) Slot {
+	if state.OnEveryNode(j.Type) {
+		return Slot{NodeID: nodeID}
+	}
+	return Slot{Index: index}
+}
+
+// Conflict is the reason why an older version must not start in a slot.
+type Conflict struct {
+	Version uint64 // the newer version
+	// Volume is the name of the volume, or the path on a node, on which that version has started. It is "" if the slot
+	// itself belongs to that version.
+	Volume string
+	// Pending is set if the version has not been seen to start. Stopping its allocation shows whether it has.
+	Pending bool
+}
+
+// Conflicts returns the slots of a group of the job j in which the version older must not start. It is the rule for
+// every such start: in a rollback, when a slot is healed or moved, and when a stopped job starts.
+//
+// Once a version has started on a volume, one with older code starts there only if the data has been restored, if a
+// user has ordered that, or if the job file says that both may share the volume. Sticky disks, the VOLUME directories
+// of images and paths on a node count as volumes. A slot also stays with the newer version if its group has
+// no_fallback, if it has completed its work, or if a user had emptied the group before the update.
+func Conflicts(snap *state.Snapshot, j, older *state.Job, group string) map[Slot]Conflict {
+	if older.Group(group) == nil || sameCode(older, j, group) {
+		return nil
+	}
+
+	h := readHistory(snap, j, older, group)
+	current := cmp.Or(j.Group(group), older.Group(group))
+	ordered := j.Rollout.Failed() && OrdersRevert(snap, j, current)
+	staysUpdated, emptiedBy := h.staysUpdated(current), h.emptiedBy()
+
+	// The job was stopped during the update, and the allocations that would show how far that got have been collected.
+	r, isProtected := j.Rollout, staysUpdated || len(h.mountsOf(older, group)) > 0
+	mayHaveRun := r != nil && !r.AwaitsBefore() && !r.AwaitsSnapshots() && !r.Groups[group].Canarying()
+	isUnknown := j.Stop && len(h.last) == 0 && isProtected && mayHaveRun
+
+	conflicts := map[Slot]Conflict{}
+	for _, slot := range h.slots(current) {
+		last, lastStarted := h.last[slot], h.lastStarted[slot]
+		switch write, isWritten := h.newerWrite(slot); {
+		// A user stopped the old version, and then deployed another.
+		case emptiedBy != nil:
+			conflicts[slot] = Conflict{Version: emptiedBy.Version}
+
+		// The user has asked for the old version, whatever the failed one has done.
+		case ordered:
+
+		// The newer version may have migrated a volume.
+		case isWritten && !write.Pending:
+			conflicts[slot] = write
+
+		// It has data in its allocation, which the next one in the slot inherits, or its work is done.
+		case h.isNewer(lastStarted) && (imagevolume.Kept(lastStarted) || snap.Completed(lastStarted)):
+			conflicts[slot] = Conflict{Version: lastStarted.JobVersion}
+
+		// It has taken the slot, whether or not it has started, and the group's settings keep it there.
+		case staysUpdated && last != nil && !h.isEquivalent(last):
+			conflicts[slot] = Conflict{Version: last.JobVersion}
+
+		// Nothing proves that it has not.
+		case isUnknown:
+			conflicts[slot] = Conflict{Version: j.Version}
+
+		// It has not started on the volume yet, but may do so at any moment.
+		case isWritten:
+			conflicts[slot] = write
+		}
+	}
+	return conflicts
+}
+
+// OrdersRevert reports whether a group has an auto_revert that a user has written. Automatic updates imply one, and
+// `drover deploy` puts one into the files that it generates.
+func OrdersRevert(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) bool {
+	if !g.Update.AutoRevert || g.Update.NewerImages == state.NewerImagesAuto {
+		return false
+	}
+
+	// A version that only scales the job has no source.
+	for _, v := range snap.JobVersions(j.Namespace, j.ID) {
+		if source := snap.Submission(j.Namespace, j.ID, v.Version); source != nil && v.CreateIndex == j.CreateIndex {
+			return !strings.HasPrefix(source.Source, deploy.Header)
+		}
+	}
+	return true
+}
+
+// StaysUpdated reports whether a group's settings keep the older version out of a slot that it has left.
+func StaysUpdated(g *state.TaskGroup) bool {
+	return g.Update.NoFallback || g.Pod != nil || g.MayComplete()
+}
+
+// staysUpdated is like StaysUpdated, but knows the settings that return a group after a failure nevertheless.
+func (h *history) staysUpdated(g *state.TaskGroup) bool {
+	j := h.job
+	if !StaysUpdated(g) {
+		return false
+	}
+
+	// A rollback would run the old migration again.
+	if j.AwaitsCompletion(g.Name) {
+		return true
+	}
+
+	orders := func(other state.TaskGroup) bool { return OrdersRevert(h.snap, j, &other) }
+	rollsBack := j.Rollout.Failed() && (g.Update.AutoRevert || slices.ContainsFunc(j.TaskGroups, orders))
+	fallsBack := g.Update.FallBackTogether && (j.Rollout.Failed() || j.Stop)
+	return !rollsBack && !fallsBack
+}
+
+// emptiedBy returns a version that was deployed while the group had a count of 0, unless the older version is running.
+func (h *history) emptiedBy() *state.Job {
+	if h.isRunning {
+		return nil
+	}
+
+	deployments := slices.Collect(h.snap.Deployments(h.job))
+	for i, d := range deployments {
+		progress, covered := d.Rollout.Groups[h.group]
+		if !covered || d.Job.Version <= h.older.Version || i+1 == len(deployments) {
+			continue
+		}
+
+		before := deployments[i+1].Job
+		wasEmpty := progress.Count == 0
+		if d.Rollout.Fresh { // its count is that of the new version
+			wasEmpty = before.Group(h.group) != nil && before.Group(h.group).MaxCount() == 0
+		}
+
+		onlyStops := d.Job.Group(h.group).Count == 0 && sameCode(before, d.Job, h.group)
+		if wasEmpty && !onlyStops {
+			return d.Job
+		}
+	}
+	return nil
+}
+
+// Evidence returns the allocations without which Conflicts would miss that a version has started: the last to start in
+// each slot that has something to protect, until a deployment succeeds. They must not be garbage collected.
+func Evidence(snap *state.Snapshot, j *state.Job) map[*state.Alloc]bool {
+	if r := j.Rollout; r == nil || r.Status == state.RolloutSuccessful || r.Proven {
+		return nil
+	}
+
+	type groupSlot struct {
+		group string
+		Slot
+	}
+	last := map[groupSlot]*state.Alloc{}
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		g, k := snap.JobGroupOf(a).Group, groupSlot{a.TaskGroup, SlotOf(j, a.Index, a.NodeID)}
+		isProtected := g != nil && (g.KeepsData() || StaysUpdated(g) || imagevolume.Kept(a))
+		if isProtected && !a.Canary && mayHaveStarted(a) && (last[k] == nil || a.CreateIndex > last[k].CreateIndex) {
+			last[k] = a
+		}
+	}
+
+	evidence := map[*state.Alloc]bool{}
+	for _, a := range last {
+		evidence[a] = true
+	}
+	return evidence
+}
