@@ -28,9 +28,10 @@ func gateBeforeDeploy(d *jobDiff) {
 	w := wait{reason: "waits for the before_deploy command", progress: cmp.Or(d.beforeWait, "it has not succeeded")}
 	needed := neededByBefore(d.job)
 	for _, g := range d.groups {
-		switch name := g.spec.group.Name; {
+		name := g.spec.group.Name
+		switch from := d.snap.FallbackVersion(d.job, name); {
 		case g.retained || slices.Contains(needed, name):
-		case g.older != nil && d.equivalent(g.older, d.job, name):
+		case from != nil && d.equivalent(from, d.job, name):
 			g.waits.add(waitToFinish, wait{})
 		default:
 			g.waits.add(waitToRun, w)
@@ -41,7 +42,7 @@ func gateBeforeDeploy(d *jobDiff) {
 // startsNothingYet reports whether all new groups wait for the command or a snapshot, so that those they replace can
 // keep running.
 func (d *jobDiff) startsNothingYet() bool {
-	isNew := func(group string) bool { return d.byName[group].older == nil }
+	isNew := func(group string) bool { return d.snap.FallbackVersion(d.job, group) == nil }
 	r := d.job.Rollout
 	return r.AwaitsSnapshots() || (r.AwaitsBefore() && !slices.ContainsFunc(neededByBefore(d.job), isNew))
 }

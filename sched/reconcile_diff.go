@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // jobDiff is the difference between a job's allocations and its desired state. It does not assign nodes.
@@ -39,6 +40,7 @@ type jobDiff struct {
 	retryAlways   bool           // in every pass, because a stop waits for a drain or for another job
 
 	// Caches.
+	dataRule    snaprestore.ConflictCache  // see conflict
 	readiness   map[*state.Alloc]readiness // see readinessOf
 	comparisons map[comparison]bool        // see related
 	siteReturns map[string]int64           // see expectedUntil
@@ -165,6 +167,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 	d := &jobDiff{
 		snap: snap, job: job, now: now, evacuations: evac, preparations: snap.Preparations(job),
 		byName: map[string]*groupDiff{}, readiness: map[*state.Alloc]readiness{}, comparisons: map[comparison]bool{},
+		dataRule: snaprestore.NewConflictCache(snap, job),
 	}
 	if !job.Stop {
 		d.addGroups()

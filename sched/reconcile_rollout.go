@@ -162,6 +162,7 @@ func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
 		}
 	}
 	d.rollout = d.rolloutChange(*next)
+	d.dataRule.SetStatus(next.Status)
 }
 
 func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {

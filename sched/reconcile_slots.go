@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -21,38 +20,41 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 		g.reconcileCanaries(d)
 	}
 	for i := range g.slots {
-		s := &g.slots[i]
-		g.retireLost(d, s)
-		if g.settleOneOff(d, s) || g.healBesideSuccessor(d, s) || g.settle(d, s) {
-			continue
-		}
-		to := g.permittedSpec(d, s)
-		if to == nil {
-			g.leave(d, s)
-			continue
-		}
-
-		current, other := g.pruneSlot(d, s, to)
-		d.live = append(d.live, s.live...)
-		if len(s.live) > 1 && other != nil {
-			g.leaving = append(g.leaving, other)
-		}
-		switch {
-		case len(s.live) == 0:
-			g.fillSlot(d, s, to)
-		case current != nil:
-			g.keep++
-			g.retireFailedReplacement(d, s, current)
-		case g.awaitsPromotion(d, s, other, to):
-			g.keep++
-		case d.unreachable[other]: // it may still be running, so it stays until its node returns or is down
-			g.keep++
-		default:
-			g.addReplacement(d, s, other, to)
-		}
+		g.reconcileSlot(d, &g.slots[i])
 	}
 	g.sortReplacements(d)
 	g.replaceImmediately(d)
+}
+
+func (g *groupDiff) reconcileSlot(d *jobDiff, s *slot) {
+	g.retireLost(d, s)
+	if g.settleOneOff(d, s) || g.healBesideSuccessor(d, s) || g.settle(d, s) || g.stopUnstarted(d, s) {
+		return
+	}
+	to := g.permittedSpec(d, s)
+	if to == nil {
+		g.leave(d, s)
+		return
+	}
+
+	current, other := g.pruneSlot(d, s, to)
+	d.live = append(d.live, s.live...)
+	if len(s.live) > 1 && other != nil {
+		g.leaving = append(g.leaving, other)
+	}
+	switch {
+	case len(s.live) == 0:
+		g.fillSlot(d, s, to)
+	case current != nil:
+		g.keep++
+		g.retireFailedReplacement(d, s, current)
+	case g.awaitsPromotion(d, s, other, to):
+		g.keep++
+	case d.unreachable[other]: // it may still be running, so it stays until its node returns or is down
+		g.keep++
+	default:
+		g.addReplacement(d, s, other, to)
+	}
 }
 
 // addReplacement schedules the replacement of an allocation that is outdated or must leave its node.
@@ -276,7 +278,7 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		switch {
 		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s, g.fallback):
 			g.takeTurn(s)
-		case g.mayFallBack(d, s):
+		case g.mayStart(d, s, g.fallback):
 			to = g.fallback
 		case g.spec.group.Pod != nil && !g.waits.has(waitToAdvance):
 			// A deployment of pods may never end, so the slot cannot wait for it.
@@ -356,9 +358,4 @@ func (g *groupDiff) reschedule(d *jobDiff, r *request, failed *state.Alloc) bool
 		r.avoid = append(r.avoid, e.PrevNodeID)
 	}
 	return true
-}
-
-// allocName returns the name of a slot's allocation.
-func (d *jobDiff) allocName(group string, index int) string {
-	return fmt.Sprintf("%s.%s[%d]", d.job.ID, group, index)
 }

@@ -18,7 +18,8 @@ func (g *groupDiff) noteWaking(d *jobDiff) {
 		return
 	}
 
-	if g.older == nil || !g.older.Group(name).Scaling.ScalesToZero() {
+	from := d.snap.FallbackVersion(d.job, name)
+	if from == nil || !from.Group(name).Scaling.ScalesToZero() {
 		return
 	}
 
@@ -30,9 +31,10 @@ func (g *groupDiff) noteWaking(d *jobDiff) {
 		}
 	}
 
-	g.waking = last == nil || last.StopCause().Code == cause.CountLowered
+	isAsleep := last == nil || last.StopCause().Code == cause.CountLowered
+	g.waking = isAsleep && (g.fallback == nil || !g.isBarred(d, 0, g.fallback))
 	if g.waking && g.fallback == nil { // the versions have the same tasks, but may have different constraints
-		g.fallback, g.previous = versionSpec(d.snap, d.job, g.older, name), nil
+		g.fallback, g.previous = versionSpec(d.snap, d.job, from, name), nil
 	}
 }
 

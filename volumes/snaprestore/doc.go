@@ -5,7 +5,7 @@
 // version has used. A restore records the replaced contents as a snapshot of the reverting version, so the same rule
 // also leads forward again. Without a version, a revert undoes the job's state.LatestUpdate.
 //
-// Irreversible and KeptGroups decide whether old code may return without its data, for every kind of rollback.
+// Conflicts decides where old code may start without its data, for every kind of rollback.
 //
 // Package volumes/snapleader carries out the resulting state.SnapshotRestore.
 package snaprestore

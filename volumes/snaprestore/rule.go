@@ -48,13 +48,13 @@ func Conflicts(snap *state.Snapshot, j, older *state.Job, group string) map[Slot
 
 	h := readHistory(snap, j, older, group)
 	current := cmp.Or(j.Group(group), older.Group(group))
-	ordered := j.Rollout.Failed() && OrdersRevert(snap, j, current)
-	staysUpdated, emptiedBy := h.staysUpdated(current), h.emptiedBy()
+	ordered := j.Rollout.Failed() && OrdersRevert(snap, j, successorOf(j, current))
+	staysUpdated, emptiedBy := j.Group(group) != nil && h.staysUpdated(current), h.emptiedBy()
 
 	// The job was stopped during the update, and the allocations that would show how far that got have been collected.
 	r, isProtected := j.Rollout, staysUpdated || len(h.mountsOf(older, group)) > 0
 	mayHaveRun := r != nil && !r.AwaitsBefore() && !r.AwaitsSnapshots() && !r.Groups[group].Canarying()
-	isUnknown := j.Stop && len(h.last) == 0 && isProtected && mayHaveRun
+	isUnknown := j.Stop && len(h.last) == 0 && isProtected && mayHaveRun && current.MaxCount() > 0
 
 	conflicts := map[Slot]Conflict{}
 	for _, slot := range h.slots(current) {
@@ -89,6 +89,14 @@ func Conflicts(snap *state.Snapshot, j, older *state.Job, group string) map[Slot
 		}
 	}
 	return conflicts
+}
+
+// successorOf returns the group to which the job has renamed g, or else g.
+func successorOf(j *state.Job, g *state.TaskGroup) *state.TaskGroup {
+	if p := j.Predecessor(g.Name); p != nil && p.Removed {
+		return cmp.Or(j.Group(p.Successors[0]), g)
+	}
+	return g
 }
 
 // OrdersRevert reports whether a group has an auto_revert that a user has written. Automatic updates imply one, and
@@ -132,7 +140,7 @@ func (h *history) staysUpdated(g *state.TaskGroup) bool {
 
 // emptiedBy returns a version that was deployed while the group had a count of 0, unless the older version is running.
 func (h *history) emptiedBy() *state.Job {
-	if h.isRunning {
+	if h.isRunning || h.older.Group(h.group).Schedule != nil {
 		return nil
 	}
 
@@ -157,10 +165,47 @@ func (h *history) emptiedBy() *state.Job {
 	return nil
 }
 
+// KeptGroups returns the groups that must not return to the stable version if only the restored groups get their data.
+// A rollback with a restore leaves them at the failed version. A rollback without one does not happen.
+func KeptGroups(snap *state.Snapshot, j, stable *state.Job, restored []string) (kept []string) {
+	for _, g := range stable.TaskGroups {
+		// A rollback applies the count from before the update, and a renamed group gets the data of its successor.
+		progress, covered := j.Rollout.Groups[g.Name]
+		staysEmpty := covered && progress.Count == 0 && g.Scaling == nil
+		isRestored := func(name string) bool { return slices.Contains(restored, name) }
+		p := j.Predecessor(g.Name)
+		if staysEmpty || isRestored(g.Name) || (p != nil && slices.ContainsFunc(p.Successors, isRestored)) {
+			continue
+		}
+
+		if len(Conflicts(snap, j, stable, g.Name)) > 0 {
+			kept = append(kept, g.Name)
+		}
+	}
+	return kept
+}
+
+// HoldsRuns reports whether the periodic job of a scheduled group must not start a run, because it still has the older
+// version of that group.
+func HoldsRuns(snap *state.Snapshot, periodic *state.Job) bool {
+	j := snap.Job(periodic.Namespace, periodic.ScheduleOf)
+	if j == nil || isSettled(j) {
+		return false
+	}
+
+	stable := snap.StableVersion(j, "")
+	return stable != nil && len(Conflicts(snap, j, stable, periodic.TaskGroups[0].Name)) > 0
+}
+
+// isSettled reports whether a job has no deployment that may return to an older version.
+func isSettled(j *state.Job) bool {
+	return j.Rollout == nil || j.Rollout.Status == state.RolloutSuccessful || j.Rollout.Proven
+}
+
 // Evidence returns the allocations without which Conflicts would miss that a version has started: the last to start in
 // each slot that has something to protect, until a deployment succeeds. They must not be garbage collected.
 func Evidence(snap *state.Snapshot, j *state.Job) map[*state.Alloc]bool {
-	if r := j.Rollout; r == nil || r.Status == state.RolloutSuccessful || r.Proven {
+	if isSettled(j) {
 		return nil
 	}
 

@@ -18,8 +18,8 @@ type history struct {
 
 	isRunning         bool                  // an allocation with the older code is meant to run
 	last, lastStarted map[Slot]*state.Alloc // see fills
-	writes            map[location]write       // the last one of a newer version
-	olderStarts       map[location]uint64      // the Raft index at which the older code was last placed, if it started
+	writes            map[location]write    // the last one of a newer version
+	olderStarts       map[location]uint64   // the Raft index at which the older code was last placed, if it started
 
 	// Caches.
 	comparisons map[groupVersion]comparison
@@ -203,7 +203,7 @@ func (h *history) slots(g *state.TaskGroup) (all []Slot) {
 		return all
 	}
 
-	for i := range max(g.Count, h.job.CountInForce(g), h.older.Group(h.group).Count) {
+	for i := range max(1, g.Count, h.job.CountInForce(g), h.older.Group(h.group).Count) {
 		all = append(all, Slot{Index: i})
 	}
 	return all
@@ -241,7 +241,7 @@ func (h *history) mountsOf(v *state.Job, group string) []state.VolumeRequest {
 
 // mayHoldData reports whether the source of a bind mount is outside the allocation, and not part of the node's system.
 func mayHoldData(source string) bool {
-	system := []string{"/dev", "/etc", "/proc", "/run", "/sys", "/tmp", "/var/log", "/var/run"}
+	system := []string{"/dev", "/etc", "/proc", "/run", "/sys", "/var/log", "/var/run"}
 	isSystem := slices.ContainsFunc(system, func(dir string) bool { return taskconfig.IsOrBelow(source, dir) })
 	return path.IsAbs(source) && !isSystem
 }

@@ -56,6 +56,7 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.Upgrade](f, "upgrade")
 	writeTable[state.Peer](f, "peers")
 	writeTable[state.RegistryLogin](f, "registry-logins")
+	writeTable[state.SnapshotRestore](f, "snapshot-restores")
 	writeTable[state.StackSource](f, "stack-sources")
 	writeTable[state.ImageCheck](f, "image-checks")
 	if f.records != preamble+len(c.rows) {

@@ -1,0 +1,111 @@
+package snaprestore
+
+import (
+	"testing"
+
+	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/state"
+)
+
+// failedUpdate gives the job a version 1 that has started on the volume, and failed. c.Alloc becomes its allocation.
+func failedUpdate(c *st.Cluster) {
+	stopFirst(c)
+	c.Job.Rollout = &state.Rollout{
+		Status: state.RolloutSuccessful, Groups: map[string]state.GroupRollout{"main": {Count: 1, Best: 1}},
+	}
+
+	j := addVersion(c, "new")
+	j.TaskGroups[0].Singleton = true
+	j.Rollout.Status, j.Rollout.Groups = state.RolloutFailed, map[string]state.GroupRollout{"main": {Count: 1}}
+	c.Alloc = c.AddAlloc(j, "a")
+	c.Alloc.JobVersion, c.Alloc.CreateIndex = 1, 11
+}
+
+func update(edit func(*state.UpdateStrategy)) st.Change {
+	return func(c *st.Cluster) { edit(&c.Job.TaskGroups[0].Update) }
+}
+
+func unstarted(status string) st.Change {
+	return func(c *st.Cluster) {
+		c.Alloc.ClientStatus = status
+		c.Alloc.TaskStates = state.MakeTaskStates(map[string]state.TaskState{"main": {State: state.TaskPending}})
+	}
+}
+
+// restoredFrom adds a finished restore of a snapshot that was taken at a date.
+func restoredFrom(date func(*st.Cluster) int64, index uint64) st.Change {
+	return func(c *st.Cluster) {
+		c.Add(&state.SnapshotRestore{
+			Phase: state.RestoreDone, CreateIndex: index,
+			Volumes: []state.RestoredSnapshot{{Volume: c.Volume.Key(), ID: "x", Time: date(c)}},
+		})
+	}
+}
+
+func TestConflicts(t *testing.T) {
+	answer := func(c *st.Cluster) string {
+		snap := c.Snapshot()
+		switch conflict, found := Conflicts(snap, c.Job, snap.JobVersion("default", "db", 0), "main")[Slot{}]; {
+		case !found:
+			return "starts"
+		case conflict.Pending:
+			return "waits"
+		}
+		return "barred"
+	}
+
+	before := func(c *st.Cluster) int64 { return c.Now - 1 }
+	after := func(c *st.Cluster) int64 { return c.Now + 1 }
+	autoRevert := update(func(u *state.UpdateStrategy) { u.AutoRevert = true })
+	multiWriter := st.AccessMode("single-node-multi-writer")
+	pod := func(c *st.Cluster) { c.Job.TaskGroups[0].Pod = &state.Pod{} }
+	compose := func(c *st.Cluster) { c.Job.TaskGroups[0].Tasks[0].Config["docker_defaults"] = true }
+	automatic := update(func(u *state.UpdateStrategy) { u.NewerImages = state.NewerImagesAuto })
+	command := func(c *st.Cluster) {
+		c.Delete(c.Alloc)
+		c.Job.TaskGroups[0].Tasks[0].BeforeDeploy = &state.BeforeDeploy{Command: "migrate"}
+		c.Job.Rollout.Before = &state.BeforeRun{}
+	}
+
+	st.Check(t, failedUpdate, answer, st.Cases[string]{
+		"barred": {
+			"started":                    nil,
+			"implied auto_revert":        st.All(autoRevert, automatic),
+			"auto_revert, but paused":    st.All(autoRevert, func(c *st.Cluster) { c.Job.Rollout.Status = "paused" }),
+			"unreported on a down node":  st.All(unstarted(state.ClientPending), st.Down("a")),
+			"access mode of a pod":       st.All(multiWriter, pod),
+			"access mode of Compose":     st.All(multiWriter, compose),
+			"restored with its changes":  restoredFrom(after, 20),
+			"started after the restore":  restoredFrom(before, 10),
+			"command that was collected": st.All(command, func(c *st.Cluster) { c.Job.Rollout.Before.JobID = "x" }),
+		},
+		"waits": {"unreported": unstarted(state.ClientPending)},
+		"starts": {
+			"never started":   unstarted(state.ClientFailed),
+			"auto_revert":     autoRevert,
+			"max_surge":       update(func(u *state.UpdateStrategy) { u.MaxSurge = new(1) }),
+			"multi-writer":    multiWriter,
+			"read-only":       st.ReadOnly,
+			"canary":          func(c *st.Cluster) { c.Alloc.Canary = true },
+			"restored":        restoredFrom(before, 20),
+			"waiting command": command,
+			"old code has started since": func(c *st.Cluster) {
+				c.AddAlloc(c.Job, "a").CreateIndex = 12
+			},
+		},
+	})
+}
+
+func TestScheduledRunsWaitForTheirVersion(t *testing.T) {
+	holds := func(c *st.Cluster) bool {
+		periodic := &state.Job{Namespace: "default", ScheduleOf: "db", TaskGroups: []state.TaskGroup{{Name: "main"}}}
+		return HoldsRuns(c.Snapshot(), periodic)
+	}
+	st.Check(t, failedUpdate, holds, st.Cases[bool]{
+		true: {"the volume is newer": nil},
+		false: {
+			"unchanged": unstarted(state.ClientFailed),
+			"released":  func(c *st.Cluster) { c.Job.Rollout.Proven = true },
+		},
+	})
+}
