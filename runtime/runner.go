@@ -45,6 +45,10 @@ type Config struct {
 	Probe func(StepInput, state.GroupCheck) Probe
 	// Complete adds the results of the steps, such as NetNS, to a task's specification before it starts. It may be nil.
 	Complete func(StepInput, *TaskSpec)
+	// Silent reports whether an allocation has a network of its own, through which it has never sent data. Level
+	// returns the cluster's feature level. Both may be nil. See writeWatch.
+	Silent func(StepInput) bool
+	Level  func() int
 	// Address returns the IP address of an allocation that has its own. It may be nil.
 	Address func(*state.Alloc) string
 

@@ -367,8 +367,8 @@ type UpdateStrategy struct {
 	// Snapshot names further pool volumes of which a snapshot is taken before the group is updated. It is a pointer so
 	// that the struct stays comparable; see SnapshotVolumes. From level 7 on.
 	Snapshot *[]string `json:",omitempty"`
-	// RevertData restores the snapshots of the volumes that the group alone writes to, if the deployment fails before
-	// the new version was ready. From level 7 on.
+	// RevertData lets a group with NoFallback return with its data after a crash, as other groups do by default. From
+	// level 7 on.
 	RevertData bool `json:",omitempty"`
 	// NewerImages is what happens when the tag of one of the group's images moves: NewerImagesAuto, NewerImagesNotify
 	// or NewerImagesIgnore. "" means NewerImagesNotify. From level 7 on.

@@ -132,6 +132,7 @@ const (
 	ConsistentBackups = 8 // a backup records whether a directory changed while it was read
 	DefaultSnapshots  = 8 // pool volumes get a daily snapshot, and one before each update of a writer
 	GrowingVolumes    = 8 // a new volume without a size is a pool volume that its node grows
+	Healing           = 8 // a release that crashes before it has acknowledged a write is undone with its data
 	KeptImageVolumes  = 8 // an image's VOLUME in a service with one replica is a volume
 	UndoDelete        = 8 // a deleted volume can be adopted again for a week
 	VolumeConversion  = 8 // the leader converts directories, and stops and starts their jobs for that
