@@ -44,7 +44,8 @@ func WaitsForChecks(j *state.Job, g *state.TaskGroup) bool {
 // IsRelease reports whether a job has settings that a Compose project gets only with x-drover.
 func IsRelease(j *state.Job) bool {
 	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
-		return g.Schedule != nil || g.Update.FallBackTogether || (g.Update.FailFast && g.Update.NoFallback)
+		staysOrHasData := g.Update.NoFallback || g.KeepsData()
+		return g.Schedule != nil || g.Update.FallBackTogether || (g.Update.FailFast && staysOrHasData)
 	})
 }
 

@@ -11,6 +11,7 @@ job "shop" {
       min_healthy_time = "10s"
       max_parallel     = 1
       auto_revert      = true
+      max_surge        = 1
     }
 
     network {
