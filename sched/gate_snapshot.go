@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
-	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // A user's new version migrates a database, and may have to be rolled back with its data. The version runs nowhere
@@ -174,39 +173,4 @@ func describeSnapshots(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) s
 		return ""
 	}
 	return fmt.Sprintf("Starts with a snapshot of %s. ", strings.Join(slices.Compact(names), ", "))
-}
-
-// revertDataWarnings returns a warning for each group whose revert_data can never restore anything.
-func revertDataWarnings(snap *state.Snapshot, j *state.Job) (out []string) {
-	for i := range j.TaskGroups {
-		g := &j.TaskGroups[i]
-		if !g.Update.RevertData {
-			continue
-		}
-
-		byDefault := snap.Level() >= feature.DefaultSnapshots
-		writesSaved := func(r state.VolumeRequest) bool {
-			isListed := func(name string) bool { return slices.Contains(g.Update.SnapshotVolumes(), name) }
-			return !r.ReadOnly && (byDefault || slices.ContainsFunc(append(r.Names(g.Count), r.Source), isListed))
-		}
-		if name := snaprestore.Unsaved(snap, j, g); name != "" && byDefault {
-			out = append(out, fmt.Sprintf("group %q: revert_data does not restore volume %q, which is not a pool "+
-				"volume or has its update snapshots turned off", g.Name, name))
-		}
-
-		var reason string
-		switch before, _ := j.BeforeTask(); {
-		case !slices.ContainsFunc(j.VolumeRequests(g), writesSaved):
-			reason = "the group writes to none of the volumes in update.snapshot"
-		case g.Update.Canary > 0:
-			reason = "the old version keeps writing while canaries run"
-		case before != nil && !slices.Contains(neededByBefore(j), g.Name):
-			reason = "the old version keeps writing while the before_deploy command runs, unless the job is stopped"
-		default:
-			continue
-		}
-		out = append(out, fmt.Sprintf("group %q: revert_data has no effect, because %s; after a failure, use `drover "+
-			"job revert --data`", g.Name, reason))
-	}
-	return out
 }

@@ -1,4 +1,4 @@
-// Package snaprestore decides which snapshots a revert with data restores, and when update.revert_data applies. It
+// Package snaprestore decides which snapshots a revert with data restores, and when a failed update is undone. It
 // consists of pure functions of a snapshot of the state.
 //
 // Reverting a job to a version restores each volume as that version last left it: from the first snapshot that a later
