@@ -42,7 +42,8 @@ func (c *converter) releasePolicy(g *group, u *types.UpdateConfig, b *body) {
 
 	b.Set("fail_fast", true)
 	keepsNew := u.FailureAction == "pause" || u.FailureAction == "continue"
-	sharesData := u.Order == "start-first" && !c.isSingleton(g)
+	sharesData := u.Order == "start-first" && !c.isSingleton(g) &&
+		!slices.ContainsFunc(g.services, (*service).writesAlone)
 	ownsData := slices.ContainsFunc(g.services, (*service).writesData) && !sharesData
 	if !keepsNew && !c.isOneShot(g) && !ownsData {
 		b.Set("fall_back_together", true)
