@@ -73,7 +73,7 @@ func gatePreparation(p *pass, out *outcome, g *groupOutcome) {
 // loadPreparations reads the group's preparations.
 func (g *groupDiff) loadPreparations(d *jobDiff) {
 	for _, row := range d.preparations {
-		inUse := row.JobVersion == g.spec.job.Version || (g.fallback != nil && row.JobVersion == g.fallback.job.Version)
+		inUse := row.JobVersion == g.spec.job.Version || row.JobVersion == cmp.Or(g.olderSpec(), g.spec).job.Version
 		if row.TaskGroup != g.spec.group.Name || !inUse {
 			continue
 		}

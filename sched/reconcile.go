@@ -184,7 +184,7 @@ func (p *pass) algorithmFor(job *state.Job) Algorithm {
 
 // placeGroup places a group's requests, and reports whether all of them fit into the plan.
 func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
-	if !p.resizeAll(out, g) {
+	if !p.resolveReplacements(out, g) {
 		return false
 	}
 	p.startFallback(g)

@@ -178,6 +178,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 	for _, g := range d.groups {
 		g.excludeFullNodes(d)
 		g.noteUnmatched(d)
+		g.findRunningVersion(d)
 		g.enforceDrainDeadlines(d)
 		g.expireDisconnected(d)
 		g.noteWaking(d)
@@ -373,11 +374,13 @@ func (s *slot) addCanary(d *jobDiff, a *state.Alloc, live bool) {
 	case a.TerminalDesired():
 	case !live:
 		s.terminalCanary = a
-	case s.canary != nil:
-		d.addStop(s.canary, because("duplicate of %s", a.ID))
+	case s.canary == nil:
 		s.canary = a
-	default:
-		s.canary = a
+	default: // the canary of an earlier version still serves
+		if d.runsVersion(a, d.job) {
+			a, s.canary = s.canary, a
+		}
+		d.addStop(a, because("no longer a canary"))
 	}
 }
 

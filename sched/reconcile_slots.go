@@ -23,7 +23,9 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 		g.reconcileSlot(d, &g.slots[i])
 	}
 	g.sortReplacements(d)
-	g.replaceImmediately(d)
+	if !slices.ContainsFunc(g.replacements, func(m replacement) bool { return g.mayMoveAsItIs(d, &m) }) {
+		g.replaceImmediately(d, func(m *replacement) bool { return m.resizable })
+	}
 }
 
 func (g *groupDiff) reconcileSlot(d *jobDiff, s *slot) {
@@ -102,12 +104,13 @@ func (g *groupDiff) sortReplacements(d *jobDiff) {
 }
 
 // replaceImmediately turns replacements into requests that stop the old allocation in the same step. This applies to
-// batch jobs and to groups that replace all allocations at the same time.
-func (g *groupDiff) replaceImmediately(d *jobDiff) {
+// batch jobs and to groups that replace all allocations at the same time, except for what spares selects.
+func (g *groupDiff) replaceImmediately(d *jobDiff, spares func(*replacement) bool) {
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		immediate := !m.resizable && g.isImmediate(d, &m)
+		immediate := !spares(&m) && g.isImmediate(d, &m)
 		if immediate {
-			g.requests = append(g.requests, m.immediateRequest())
+			r := request{index: m.index, spec: m.to, kind: requestOutdated, stop: m.old, description: m.reason}
+			g.requests = append(g.requests, r)
 		}
 		return immediate
 	})
@@ -122,9 +125,9 @@ func (g *groupDiff) isImmediate(d *jobDiff, m *replacement) bool {
 	return (together && !m.hasDuplicate()) || state.RunsToEnd(d.job.Type)
 }
 
-// immediateRequest returns the request that stops the old allocation in the same step.
-func (m *replacement) immediateRequest() request {
-	return request{index: m.index, spec: m.to, kind: requestOutdated, stop: m.old, description: m.reason}
+// mayMoveAsItIs reports whether an allocation must move while an update without a deployment may fit nowhere.
+func (g *groupDiff) mayMoveAsItIs(d *jobDiff, m *replacement) bool {
+	return m.migrates && !g.inRollout && g.mayRunOlder(d, m.slot) && d.runsVersion(m.old, g.previous.job)
 }
 
 // enforceDrainDeadlines stops the allocations on nodes whose drain deadline has passed.
@@ -186,13 +189,13 @@ func (g *groupDiff) keepsCanary(d *jobDiff, s *slot, isDesired bool) bool {
 
 	switch {
 	case isCurrent && (!reason.stops() || d.unreachable[c]):
-	case isCurrent && g.dependsOnCanary(d, s):
+	case isCurrent && g.dependsOnCanary(d, s, c):
 		g.awaitSuccessor(c, reason, "other allocations are healthy or it is promoted")
 	case isCurrent && !g.waits.has(waitToRun):
 		g.requests = append(g.requests, request{
 			index: s.index, spec: g.spec, canary: true, kind: requestOutdated, stop: c, description: reason,
 		})
-	default:
+	default: // gateSuccessor withdraws the stop while the group depends on it
 		d.addStop(c, reason)
 		s.canary = nil
 		return false

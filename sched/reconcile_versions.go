@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
@@ -37,7 +38,7 @@ func (g *groupDiff) findOlderVersions(d *jobDiff) (v olderVersions) {
 	}
 	moves := from != nil && d.snap.ChangesPlacement(from, d.job, name)
 
-	switch row := g.unprepared(d); {
+	switch {
 	// The deployment changes the tasks, or has failed because its constraints match no node.
 	case from != nil && !d.equivalent(from, d.job, name), moves && g.status == state.RolloutFailed:
 		v.fallback = versionSpec(d.snap, d.job, from, name)
@@ -45,22 +46,24 @@ func (g *groupDiff) findOlderVersions(d *jobDiff) (v olderVersions) {
 	// It only moves the same tasks to other nodes.
 	case moves && !snaprestore.StaysUpdated(g.spec.group) && !state.OnEveryNode(d.job.Type):
 		v.previous = versionSpec(d.snap, d.job, from, name)
-
-	// A service that has never been stable may still serve, and its update may be impossible to prepare.
-	case row != nil && d.job.Type == state.JobTypeService:
-		v.previous = d.replacedSpec(row)
 	}
 	return v
 }
 
-// replacedSpec returns the older version of the same group that a preparation is meant to replace, or nil.
-func (d *jobDiff) replacedSpec(row *state.Preparation) *groupSpec {
-	a := d.snap.Alloc(row.Replaces)
-	isOwn := a != nil && a.JobID == d.job.ID && a.TaskGroup == row.TaskGroup && a.CreateIndex >= d.job.CreateIndex
-	if !isOwn || d.runsVersion(a, d.job) || d.versionOf(a) == nil {
-		return nil
+// findRunningVersion sets previous for a service that has no stable version to heal with, but may still serve: its
+// update is being prepared, or has no deployment and may fit nowhere.
+func (g *groupDiff) findRunningVersion(d *jobDiff) {
+	atOnce := g.spec.group.Update.MaxParallel == 0 && d.snap.Level() >= feature.OlderVersionMoves
+	mayBeStuck := atOnce || g.unprepared(d) != nil
+	if !mayBeStuck || g.olderSpec() != nil || d.job.Type != state.JobTypeService {
+		return
 	}
-	return versionSpec(d.snap, d.job, d.versionOf(a), a.TaskGroup)
+
+	for i := range g.slots {
+		if a := g.slots[i].incumbent(); g.previous == nil && a != nil && !d.runsVersion(a, d.job) {
+			g.previous = g.incumbentSpec(d, &g.slots[i])
+		}
+	}
 }
 
 // olderSpec returns the version other than the desired one that the group may place, or nil.

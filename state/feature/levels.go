@@ -134,6 +134,7 @@ const (
 	GrowingVolumes    = 8 // a new volume without a size is a pool volume that its node grows
 	Healing           = 8 // a release that crashes before it has acknowledged a write is undone with its data
 	KeptImageVolumes  = 8 // an image's VOLUME in a service with one replica is a volume
+	OlderVersionMoves = 8 // a group with max_parallel = 0 is moved and healed with the version that it runs
 	UndoDelete        = 8 // a deleted volume can be adopted again for a week
 	VolumeConversion  = 8 // the leader converts directories, and stops and starts their jobs for that
 )

@@ -45,6 +45,7 @@ func TestLongHistories(t *testing.T) {
 		"no-deployment/spare scale-up@0 node-down@0 change-check update",
 		"no-deployment/spare crash crash@0 scale-down drain",
 		"no-deployment/spare scale-up@0 node-down scale-down change-check",
+		"no-deployment/spare update-unpreparable drain update",
 		"recreate/full scale-down@0 node-down@0 update@1",
 		"recreate/full scale-up crash scale-down@1 update-unpreparable",
 		"recreate/full scale-up crash scale-down@1 update-too-large",

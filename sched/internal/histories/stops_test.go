@@ -80,7 +80,8 @@ func (w *world) isExempt(a *state.Alloc) bool {
 	g := j.Group(a.TaskGroup)
 	isOutdated := w.programOf(a) != programOf(g)
 
-	canaryIsOver := a.Canary && (j.Rollout.Ended() || isOutdated)
+	othersServe := len(w.readySlots(a.JobID, a.TaskGroup)) > 0
+	canaryIsOver := a.Canary && (j.Rollout.Ended() || isOutdated) && othersServe
 	isDrained := w.snap.Node(a.NodeID).Eligibility != state.NodeEligible
 	checkIsChanged := g.Update.MaxParallel == 0 && !a.TerminalDesired()
 	return j.Stop || canaryIsOver || (w.system && isDrained) || checkIsChanged ||
