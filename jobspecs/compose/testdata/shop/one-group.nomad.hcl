@@ -11,7 +11,6 @@ job "shop" {
       min_healthy_time = "10s"
       max_parallel     = 1
       auto_revert      = true
-      max_surge        = 1
     }
 
     network {
