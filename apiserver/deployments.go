@@ -157,7 +157,15 @@ func readJobVerdict(c *call, snap *state.Snapshot) (*state.Verdict, error) {
 	if err != nil {
 		return nil, err
 	}
-	return new(verdict.Of(snap, j, c.clusterNow(snap), c.s.b.Decider.Explain, q)), nil
+	now := c.clusterNow(snap)
+	v := verdict.Of(snap, j, now, c.s.b.Decider.Explain, q)
+
+	// Only the scheduler knows whether the nodes of the retained allocations still suit the job.
+	retains := v.Code == state.VerdictSucceeded && v.Total.Retained > 0 && q.Goal.FollowsChange()
+	if retains && c.s.b.Decider.Plan(snap, specOf(j), now).Changes() {
+		v.Code = state.VerdictInProgress
+	}
+	return &v, nil
 }
 
 // updateDeployment proposes a user's command for the deployment in the path. bodyID is the optional ID in the request

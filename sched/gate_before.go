@@ -136,7 +136,7 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 		return false, "was stopped"
 	case a == nil && run.Blocked != nil:
 		late = "cannot be placed: " + run.Blocked.Reason
-		if own.Update.FailFast {
+		if d.job.FailsFast(own) {
 			due = min(due, run.Blocked.Since+int64(beforePlacementGrace))
 		}
 	case a == nil: // it has not been planned yet
@@ -149,7 +149,7 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 	case a.ClientStatus == state.ClientPending:
 		task := a.TaskStates.Map()[run.OneOff.Task]
 		late += " without starting" + lastMessage(task)
-		if faults := failfast.OfTask(run.OneOff.Task, task, true); own.Update.FailFast && len(faults) > 0 {
+		if faults := failfast.OfTask(run.OneOff.Task, task, true); d.job.FailsFast(own) && len(faults) > 0 {
 			due, late = min(due, a.ClientModifyTime+int64(faults[0].After)), "failed: "+faults[0].Reason
 		}
 	}

@@ -326,9 +326,8 @@ func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot, fallback *groupSpec) b
 
 // preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".
 func (g *groupDiff) preparationFailure(d *jobDiff) string {
-	awaitsDeadline := g.spec.group.Update.ProgressDeadline > 0 || g.spec.group.Pod != nil
 	row := g.unprepared(d)
-	if row == nil || !row.Status.Failed || (awaitsDeadline && !g.failsFast(d)) {
+	if row == nil || !row.Status.Failed || !d.job.FailsAtPreparation(g.spec.group) {
 		return ""
 	}
 	return status.DescribePreparation(d.snap, row)

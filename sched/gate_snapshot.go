@@ -147,7 +147,7 @@ func (d *jobDiff) snapshotsAreOpen() bool {
 // snapshotPatience returns how long a deployment waits for a snapshot that fails.
 func snapshotPatience(snap *state.Snapshot, j *state.Job) (limit time.Duration) {
 	for _, g := range j.TaskGroups {
-		if len(snap.SnapshotKeys(j, &g)) > 0 && !g.Update.FailFast {
+		if len(snap.SnapshotKeys(j, &g)) > 0 && !g.Update.FailFast && !j.FailFastRequested {
 			limit = max(limit, g.Update.ProgressDeadline)
 		}
 	}

@@ -133,6 +133,9 @@ type Job struct {
 	// TriedImages lists the digests that the job's tags have had as TAG@DIGEST, newest first, once it has set
 	// NewerImagesAuto. No automatic update repeats one. Set by the cluster. From level 7 on.
 	TriedImages []string `json:",omitempty"`
+	// FailFastRequested applies update.fail_fast to all groups in this version's deployment. Set by the cluster. From
+	// level 8 on.
+	FailFastRequested bool `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -478,6 +481,7 @@ func (j *Job) ClearClusterFields() {
 	j.Defaults, j.PodVariables, j.PolicyChanged = 0, nil, false
 	j.Origin, j.AdoptedPods, j.OneOff = nil, nil, nil
 	j.ImagePlatforms, j.ScheduleOf, j.TriedImages = nil, "", nil
+	j.FailFastRequested = false
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.
