@@ -56,8 +56,8 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.Upgrade](f, "upgrade")
 	writeTable[state.Peer](f, "peers")
 	writeTable[state.RegistryLogin](f, "registry-logins")
-	writeTable[state.SnapshotRestore](f, "snapshot-restores")
 	writeTable[state.StackSource](f, "stack-sources")
+	writeTable[state.SnapshotRestore](f, "snapshot-restores")
 	writeTable[state.ImageCheck](f, "image-checks")
 	writeTable[state.Restart](f, "restarts")
 	if f.records != preamble+len(c.rows) {
