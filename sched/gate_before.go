@@ -28,8 +28,7 @@ func gateBeforeDeploy(d *jobDiff) {
 	w := wait{reason: "waits for the before_deploy command", progress: cmp.Or(d.beforeWait, "it has not succeeded")}
 	needed := neededByBefore(d.job)
 	for _, g := range d.groups {
-		name := g.spec.group.Name
-		switch from := d.snap.FallbackVersion(d.job, name); {
+		switch name, from := g.spec.group.Name, d.snap.FallbackVersion(d.job, g.spec.group.Name); {
 		case g.retained || slices.Contains(needed, name):
 		case from != nil && d.equivalent(from, d.job, name):
 			g.waits.add(waitToFinish, wait{})

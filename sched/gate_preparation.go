@@ -87,7 +87,7 @@ func (g *groupDiff) loadPreparations(d *jobDiff) {
 // restartsPrevious reports whether an empty slot gets the previous version again.
 func (g *groupDiff) restartsPrevious(d *jobDiff, s *slot) bool {
 	a := cmp.Or(s.overdue, s.incumbent())
-	if g.previous == nil || a == nil || d.snap.Exited(a) || g.isBarred(d, s.index, g.previous) {
+	if g.previous == nil || a == nil || d.snap.Exited(a) || g.conflict(d, s.index, g.previous) != nil {
 		return false
 	}
 	return d.runsVersion(a, g.previous.job) && g.knownUnstartable(d, s, g.previous)

@@ -187,7 +187,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	if !p.resolveReplacements(out, g) {
 		return false
 	}
-	p.startFallback(g)
+	p.startFallback(out.diff, g)
 	for _, gate := range gates() {
 		if gate.requests != nil {
 			gate.requests(p, out, g)

@@ -45,8 +45,7 @@ func (s *slot) incumbent() (oldest *state.Alloc) {
 // settle reports whether a slot has its result and needs nothing more. It also retires a terminal allocation that could
 // later be mistaken for the slot's incumbent.
 func (g *groupDiff) settle(d *jobDiff, s *slot) bool {
-	staysUpdated := snaprestore.StaysUpdated(g.spec.group)
-	if s.terminal == nil || !staysUpdated || (len(s.live) == 0 && g.fallsBackTogether(d, s)) {
+	if s.terminal == nil || !snaprestore.StaysUpdated(g.spec.group) || (len(s.live) == 0 && g.fallsBackTogether(d, s)) {
 		return false
 	}
 
@@ -82,10 +81,8 @@ func (g *groupDiff) leave(d *jobDiff, s *slot) {
 
 	// The failed version must not run either, because its before_deploy command has not succeeded.
 	case old != nil && len(s.live) == 0 && g.rollout.Count > 0 && g.status == state.RolloutFailed && g.waitsForUser(d, s):
-		g.waits.add(waitForDeployment, wait{
-			request: request{index: s.index, spec: g.fallback}, blocked: true,
-			reason: "its deployment has failed, and the old version may start again only after a revert",
-		})
+		const why = "its deployment has failed, and the old version may start again only after a revert"
+		g.waits.add(waitForDeployment, wait{request: request{index: s.index, spec: g.spec}, reason: why, blocked: true})
 	default:
 		g.keep += min(1, len(s.live))
 	}
@@ -94,7 +91,7 @@ func (g *groupDiff) leave(d *jobDiff, s *slot) {
 // waitsForUser reports whether a slot can start neither the desired version nor the fallback.
 func (g *groupDiff) waitsForUser(d *jobDiff, s *slot) bool {
 	isDelayed := g.waits.has(waitToRun) && g.hasNewVersion() && d.restore == nil
-	return isDelayed && g.isBarred(d, s.index, g.fallback)
+	return isDelayed && g.conflict(d, s.index, g.fallback) != nil
 }
 
 // worksTowardCompletion reports whether a group that others wait for is running. No deadline applies to that.

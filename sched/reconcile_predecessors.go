@@ -60,7 +60,7 @@ func (g *groupDiff) reconcile(d *jobDiff) {
 	case g.retained:
 		g.reconcileSlots(d)
 		g.keepHealthy(d)
-		g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return g.isBarred(d, r.index, g.spec) })
+		g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return g.conflict(d, r.index, g.spec) != nil })
 		if g.status != state.RolloutFailed {
 			g.skipDisplacedSlots(d)
 		}
@@ -77,8 +77,8 @@ func (g *groupDiff) withdraw(d *jobDiff) {
 	for i := range g.slots {
 		s := &g.slots[i]
 		cannotReturn := func(old *groupDiff) bool {
-			c, barred := g.conflict(d, s.index, old.spec)
-			return barred && !c.Pending
+			c := g.conflict(d, s.index, old.spec)
+			return c != nil && !c.Pending
 		}
 		if slices.ContainsFunc(g.predecessors, cannotReturn) {
 			g.reconcileSlot(d, s)
@@ -167,7 +167,7 @@ func (g *groupDiff) skipDisplacedSlots(d *jobDiff) {
 // Replacing them would add to the disruption that the successors cause.
 func (g *groupDiff) keepHealthy(d *jobDiff) {
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		return (!m.migrates && !m.resizes && d.healthy(m.old)) || g.isBarred(d, m.index, g.spec)
+		return (!m.migrates && !m.resizes && d.healthy(m.old)) || g.conflict(d, m.index, g.spec) != nil
 	})
 }
 

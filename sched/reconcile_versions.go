@@ -150,8 +150,8 @@ func (g *groupDiff) mayStay(d *jobDiff, s *slot) bool {
 	return s.hasExited(d) || (len(s.live) > 0 && !d.moveReason(s.incumbent(), g.spec).stops())
 }
 
-// conflict returns why an older version must not start at an index, and reports whether there is a reason.
-func (g *groupDiff) conflict(d *jobDiff, index int, older *groupSpec) (snaprestore.Conflict, bool) {
+// conflict returns why an older version must not start at an index, or nil.
+func (g *groupDiff) conflict(d *jobDiff, index int, older *groupSpec) *snaprestore.Conflict {
 	at := snaprestore.Slot{Index: index}
 	if g.system != nil {
 		at = snaprestore.Slot{NodeID: d.candidateAt(g.system.positions[index]).node.ID}
@@ -159,14 +159,9 @@ func (g *groupDiff) conflict(d *jobDiff, index int, older *groupSpec) (snapresto
 	return d.dataRule.At(older.job, older.group.Name, at)
 }
 
-func (g *groupDiff) isBarred(d *jobDiff, index int, older *groupSpec) bool {
-	_, barred := g.conflict(d, index, older)
-	return barred
-}
-
 // mayStart reports whether a slot may get a new allocation of an older version, which may be nil.
 func (g *groupDiff) mayStart(d *jobDiff, s *slot, older *groupSpec) bool {
-	if older == nil || g.isBarred(d, s.index, older) {
+	if older == nil || g.conflict(d, s.index, older) != nil {
 		return false
 	}
 
@@ -196,7 +191,7 @@ func (g *groupDiff) stopUnstarted(d *jobDiff, s *slot) bool {
 	if g.status != state.RolloutFailed || !g.hasNewVersion() || slices.ContainsFunc(s.live, mayWork) {
 		return false
 	}
-	if c, _ := g.conflict(d, s.index, g.fallback); !c.Pending {
+	if c := g.conflict(d, s.index, g.fallback); c == nil || !c.Pending {
 		return false
 	}
 
@@ -219,7 +214,7 @@ func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {
 	if (stoppedEarlier && !d.precedesUnrestored(a)) || v == nil || v.CreateIndex != d.job.CreateIndex {
 		return nil
 	}
-	if spec := versionSpec(d.snap, d.job, v, a.TaskGroup); !g.isBarred(d, s.index, spec) {
+	if spec := versionSpec(d.snap, d.job, v, a.TaskGroup); g.conflict(d, s.index, spec) == nil {
 		return spec
 	}
 	return nil

@@ -21,8 +21,8 @@ func (c *ConflictCache) SetStatus(status string) {
 	c.job.Rollout.Status = status
 }
 
-// At returns why the version older must not start in a slot of a group, or the zero Conflict and false.
-func (c *ConflictCache) At(older *state.Job, group string, slot Slot) (Conflict, bool) {
+// At returns why the version older must not start in a slot of a group, or nil.
+func (c *ConflictCache) At(older *state.Job, group string, slot Slot) *Conflict {
 	k := groupVersion{group, older.Version}
 	if _, known := c.known[k]; !known {
 		if c.known == nil {
@@ -31,6 +31,8 @@ func (c *ConflictCache) At(older *state.Job, group string, slot Slot) (Conflict,
 		c.known[k] = Conflicts(c.snap, c.job, older, group)
 	}
 
-	conflict, found := c.known[k][slot]
-	return conflict, found
+	if conflict, found := c.known[k][slot]; found {
+		return &conflict
+	}
+	return nil
 }
