@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -73,7 +72,7 @@ func (d *jobDiff) beforeObstacle() string {
 
 	if due := d.snap.DueSnapshots(d.job); len(due) > 0 {
 		d.retryAlways = true // the writers of the volume may belong to other jobs
-		return snapshotWait(due[0]).reason
+		return d.snapshotWait(due[0]).reason
 	}
 	if a := d.snap.RunningBefore(d.job); a != nil {
 		await(a.JobID)
@@ -129,7 +128,7 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 	a := status.OneOffAlloc(d.snap, run)
 	due, late := d.commandDue(run, a), fmt.Sprintf("timed out after %s", run.TaskGroups[0].MaxRunDuration)
 	switch {
-	case a != nil && succeeded(a, run.OneOff.Task):
+	case a != nil && status.CommandSucceeded(a, run.OneOff.Task):
 		return true, ""
 	case run.Stop:
 		return false, "was stopped"
@@ -144,7 +143,7 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 	case a.TerminalDesired():
 		return false, "was stopped: " + a.DesiredDescription
 	case a.TerminalClient() && d.now < due: // later, the node has ended it for its timeout
-		return false, "failed: " + describeCommandFailure(run, a)
+		return false, "failed: " + status.DescribeCommandFailure(run, a)
 	case a.ClientStatus == state.ClientPending:
 		task := a.TaskStates.Map()[run.OneOff.Task]
 		late += " without starting" + lastMessage(task)
@@ -164,41 +163,6 @@ func lastMessage(t state.TaskState) string {
 		return ""
 	}
 	return ": " + t.Events[len(t.Events)-1].Message
-}
-
-// succeeded reports whether a task has run to its end. One that is interrupted may also exit with 0.
-func succeeded(a *state.Alloc, task string) bool {
-	if a.ClientStatus != state.ClientComplete {
-		return false
-	}
-
-	for _, e := range a.TaskStates.Map()[task].Events {
-		switch e.Type {
-		case state.TaskEventKilling, state.TaskEventLeaseLapsed, state.TaskEventNodeShutdown, state.TaskEventTimedOut:
-			return false
-		case state.TaskEventTerminated:
-			return e.ExitCode == 0 && e.Signal == 0 && !e.Unknown
-		}
-	}
-	return false
-}
-
-func describeCommandFailure(run *state.Job, a *state.Alloc) string {
-	if a.ClientStatus == state.ClientComplete {
-		return "it was interrupted"
-	}
-
-	text := cmp.Or(a.ClientDescription, "its allocation failed")
-	for _, e := range a.TaskStates.Map()[run.OneOff.Task].Events {
-		if e.Type == state.TaskEventTerminated && e.ExitCode != 0 && e.Signal == 0 && !e.OOM && !e.Unknown {
-			text = fmt.Sprintf("exit code %d", e.ExitCode)
-		}
-	}
-	if names := run.OneOff.ReadOnly; len(names) > 0 {
-		text += fmt.Sprintf(" (volume %s allows only one writer, so it is read-only unless the job is stopped first)",
-			strings.Join(names, ", "))
-	}
-	return text
 }
 
 // settleOneOff reports whether the slot belongs to a one-off job and has had its only allocation.

@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/status"
 )
 
 // A user's new version migrates a database, and may have to be rolled back with its data. The version runs nowhere
@@ -25,7 +26,7 @@ func gateSnapshots(d *jobDiff) {
 		return
 	}
 
-	w := snapshotWait(r.Snapshots[slices.IndexFunc(r.Snapshots, state.UpdateSnapshot.Awaited)])
+	w := d.snapshotWait(r.Snapshots[slices.IndexFunc(r.Snapshots, state.UpdateSnapshot.Awaited)])
 	for _, g := range d.groups {
 		if slices.Contains(r.SnapshotGroups, g.spec.group.Name) {
 			g.waits.add(waitToRun, w)
@@ -46,7 +47,7 @@ func gateSnapshotRequests(_ *pass, out *outcome, g *groupOutcome) {
 			return false
 		}
 		d.retryAlways = true // the writers of the volume may belong to other jobs
-		g.waits.delay(waitForAlloc, snapshotWait(*u).String(), r)
+		g.waits.delay(waitForAlloc, d.snapshotWait(*u).String(), r)
 		return true
 	}
 	g.requests = slices.DeleteFunc(g.requests, delay)
@@ -73,9 +74,8 @@ func (g *groupOutcome) wasStoppedFor(d *jobDiff, r request, u *state.UpdateSnaps
 	return len(s.live) == 0 && last != nil && last.TerminalDesired()
 }
 
-func snapshotWait(u state.UpdateSnapshot) wait {
-	_, name := state.SplitVolumeKey(u.Volume)
-	return wait{reason: fmt.Sprintf("waits for a snapshot of volume %q", name), progress: u.Error}
+func (d *jobDiff) snapshotWait(u state.UpdateSnapshot) wait {
+	return wait{reason: status.DescribeSnapshotWait(d.snap, d.job, u), progress: u.Error}
 }
 
 // failAtSnapshot fails a deployment whose snapshot has been failing for too long, and reports whether it did.
