@@ -137,6 +137,8 @@ type GroupSummary struct {
 	Progress *state.Progress `json:",omitempty"`
 	Ready    int             // running allocations whose checks pass, without canaries
 	Sleeping bool            `json:",omitempty"` // the group is scaled to zero until a request arrives
+	// OutOfTime counts those of Failed that have exceeded max_run_duration without fail_on_timeout.
+	OutOfTime int `json:",omitempty"`
 }
 
 // JobSummary counts the allocations of a job by task group.

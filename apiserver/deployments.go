@@ -49,7 +49,7 @@ func deploymentView(snap *state.Snapshot, d *state.Deployment) api.DeploymentVie
 			PlacedAllocs: n.Placed, HealthyAllocs: n.Healthy, UnhealthyAllocs: n.Unhealthy,
 		}
 		if d.Rollout.Status == state.RolloutRunning && !r.Ready && r.Since > 0 && out.ProgressDeadline > 0 {
-			out.RequireProgressBy = snap.Date(r.Since + out.ProgressDeadline)
+			out.RequireProgressBy = snap.Date(snap.ProgressDue(j, g, r.Since))
 		}
 		v.TaskGroups[g.Name] = out
 	}

@@ -176,7 +176,7 @@ func (a *alloc) recordFinalStatus(ctx context.Context) bool {
 		case rec.Late != "" && (rec.group().FailOnTimeout || rec.Rebooted):
 			rec.Final, rec.Reason = state.ClientFailed, rec.Late
 		case rec.Late != "":
-			rec.Final, rec.Reason = state.ClientComplete, rec.Late // a retry would time out too
+			rec.Final, rec.Reason = state.ClientComplete, rec.Late // the servers store a failure without a retry
 		}
 	}
 	return a.saveOrKeepInMemory(ctx, change)

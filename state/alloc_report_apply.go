@@ -153,6 +153,7 @@ func (t *tx) applyReportedState(nr *NodeReport, id idKey, s reportedState) bool 
 	a.ReportSeq = nr.Seq
 	a.ClientModifyTime = t.now
 	t.next.failExitedServer(&a)
+	t.next.failOutOfTime(&a)
 	if t.stoppedBeforeRestore(old, &a) {
 		a.DesiredStatus = DesiredStop
 		// This text is stored and hashed, so it must not change.

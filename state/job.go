@@ -177,7 +177,7 @@ type TaskGroup struct {
 	// Ordered starts allocations by ascending index, and stops and updates them in reverse. From level 4 on.
 	Ordered bool `json:",omitempty"`
 
-	// FailOnTimeout makes an allocation that exceeds MaxRunDuration fail. From level 5 on.
+	// FailOnTimeout applies the ReschedulePolicy to an allocation that exceeds MaxRunDuration. From level 5 on.
 	FailOnTimeout bool `json:",omitempty"`
 
 	Pod      *Pod           `json:",omitempty"` // from level 6 on

@@ -137,6 +137,7 @@ const (
 	KeptImageVolumes  = 8 // an image's VOLUME in a service with one replica is a volume
 	OlderVersionMoves = 8 // a group with max_parallel = 0 is moved and healed with the version that it runs
 	Restarts          = 8 // the leader carries out restarts of jobs and rebalancings
+	TimeoutFailures   = 8 // an allocation that exceeds max_run_duration has failed
 	UndoDelete        = 8 // a deleted volume can be adopted again for a week
 	VolumeConversion  = 8 // the leader converts directories, and stops and starts their jobs for that
 )
