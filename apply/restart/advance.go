@@ -135,14 +135,12 @@ func (p *pass) followBatch() {
 // replacement, is not part of the timeout.
 func (p *pass) deadline(step *state.RestartStep) int64 {
 	var allowed time.Duration
-	if j := p.snap.Job(step.Namespace, step.JobID); j != nil && j.Group(step.TaskGroup) != nil {
+	if a := p.snap.Alloc(step.AllocID); a != nil {
+		allowed = p.snap.StopTime(a)
+	}
+	if j := p.snap.Job(step.Namespace, step.JobID); step.Replace && j != nil && j.Group(step.TaskGroup) != nil {
 		g := j.Group(step.TaskGroup)
-		for i := range g.Tasks {
-			allowed = max(allowed, g.ShutdownDelay+g.Tasks[i].ShutdownDelay+g.Tasks[i].KillTimeout)
-		}
-		if step.Replace {
-			allowed += max(g.Update.MinHealthyTime, g.Migrate.MinHealthyTime)
-		}
+		allowed += max(g.Update.MinHealthyTime, g.Migrate.MinHealthyTime)
 	}
 	return p.r.Since + int64(p.r.Timeout+allowed)
 }
