@@ -12,7 +12,7 @@ func TestRolloutRemembersAcknowledgedWrites(t *testing.T) {
 	}
 	collectLost := func(h *testStore, a *Alloc) {
 		h.down(a.NodeID)
-		rec := record(h.rolled(), nil, nil)
+		rec := record(h.rolled(), []int{-1}, []int{-1})
 		rec.Stop = []StopRef{stopRef(a)}
 		h.plan(rec)
 		h.must(CollectGarbage{Term: testTerm, Allocs: []string{a.ID}})

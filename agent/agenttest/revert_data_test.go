@@ -309,7 +309,7 @@ func TestVolumeRestoreStopsAndStartsJobs(t *testing.T) {
 func revertingJob(release string, autoRevert bool) *state.Job {
 	job := releaseJob("db", release, "pg")
 	u := &job.TaskGroups[0].Update
-	u.AutoRevert, u.Snapshot = autoRevert, nil
+	u.AutoRevert, u.NoFallback, u.Snapshot = autoRevert, false, nil
 	return job
 }
 
