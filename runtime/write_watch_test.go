@@ -56,7 +56,8 @@ func TestRulesOutWrites(t *testing.T) {
 		{writeWatch{Unchanged: true}, phaseStarting, false},
 		{writeWatch{Unchanged: true}, phaseRunning, false},
 	} {
-		if got := c.watch.rulesOutWrites(taskRecord{Phase: c.phase, State: state.TaskState{StartedAt: 1}}); got != c.want {
+		task := taskRecord{Phase: c.phase, State: state.TaskState{StartedAt: 1}}
+		if got := c.watch.rulesOutWrites(task); got != c.want {
 			t.Errorf("%+v of a task that is %s: got %t", c.watch, c.phase, got)
 		}
 	}

@@ -362,18 +362,14 @@ func TestAutomaticRevertDataIsNarrow(t *testing.T) {
 	}{
 		"crashes before it is ready": {release: withCheck("2", map[string]any{"run_for": "3s", "exit_code": 1})},
 		"its check fails":            {release: withCheck("2", nil)},
-		"another writer":             {release: revertingJob("bad", false), shared: true, obstacle: "another group also"},
+		"another writer":             {release: revertingJob("bad", false), shared: true, obstacle: "another group"},
 		"before_deploy":              {release: migrating, obstacle: "that its snapshot lacks"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
 				l.deploy(revertingJob("a", false))
 				if c.shared {
-					idle := releaseJob("other", "x", "pg")
-					idle.Type, idle.TaskGroups[0].Update = state.JobTypeBatch, state.UpdateStrategy{}
-					idle.TaskGroups[0].Migrate = state.MigrateStrategy{}
-					idle.ParameterizedJob = &state.ParameterizedJob{Payload: "optional"}
-					l.submit(l.via, idle)
+					l.addIdleWriter("pg")
 				}
 				l.submit(l.via, c.release)
 				l.awaitFailure("db", cmp.Or(c.obstacle, answered))
@@ -385,6 +381,15 @@ func TestAutomaticRevertDataIsNarrow(t *testing.T) {
 			})
 		})
 	}
+}
+
+// addIdleWriter registers a job that can write to a volume, but does not run.
+func (l *releaseLog) addIdleWriter(volume string) {
+	idle := releaseJob("other", "x", volume)
+	idle.Type, idle.TaskGroups[0].Update = state.JobTypeBatch, state.UpdateStrategy{}
+	idle.TaskGroups[0].Migrate = state.MigrateStrategy{}
+	idle.ParameterizedJob = &state.ParameterizedJob{Payload: "optional"}
+	l.submit(l.via, idle)
 }
 
 // awaitFailure waits until a job's deployment has failed for a reason.

@@ -55,9 +55,8 @@ type task struct {
 func NewMachine() *Machine {
 	m := &Machine{
 		tasks: map[runtime.TaskID]*task{}, starts: map[runtime.TaskID]int{}, failedStarts: map[runtime.TaskID]int{},
-		answered: map[string]bool{},
-		pid:      1000,
-		store:    imageStore{images: map[string]state.Image{}, blobs: map[string][]byte{}, partial: map[string][]byte{}},
+		pid: 1000, answered: map[string]bool{},
+		store: imageStore{images: map[string]state.Image{}, blobs: map[string][]byte{}, partial: map[string][]byte{}},
 	}
 	m.watchdog = &watchdog{m: m, rate: 1, base: time.Second, since: time.Now()}
 	return m
