@@ -76,7 +76,8 @@ func heals(g *state.TaskGroup) bool {
 func MayFollow(j *state.Job) bool {
 	isUsed := func(u state.UpdateSnapshot) bool { return u.Used && u.AfterStop }
 	mayHeal := func(g state.TaskGroup) bool { return g.KeepsData() && heals(&g) && !j.Rollout.Groups[g.Name].WasReady }
-	return j.Rollout != nil && slices.ContainsFunc(j.Rollout.Snapshots, isUsed) && slices.ContainsFunc(j.TaskGroups, mayHeal)
+	hasSnapshot := j.Rollout != nil && slices.ContainsFunc(j.Rollout.Snapshots, isUsed)
+	return hasSnapshot && slices.ContainsFunc(j.TaskGroups, mayHeal)
 }
 
 // ownSnapshots returns the snapshots that undo all that a group has written since the stable version, if no client has
@@ -174,7 +175,7 @@ func mayHaveAnswered(snap *state.Snapshot, j *state.Job, first uint64, group str
 
 		switch status := snap.ClientStatus(a); {
 		case status == state.ClientLost, status == state.ClientUnknown:
-			return fmt.Sprintf("version %d may have acknowledged writes on unreachable node %s", a.JobVersion, a.NodeName)
+			return fmt.Sprintf("version %d may have acknowledged writes on lost node %s", a.JobVersion, a.NodeName)
 		case a.MayHaveAcknowledged(), imagevolume.Kept(a):
 			return fmt.Sprintf("version %d may have acknowledged writes", a.JobVersion)
 		case runsSteadily(a):
