@@ -25,8 +25,8 @@ const shutdownReason = "the node is shutting down"
 const (
 	// maxShutdownDelay limits shutdown_delay during a node shutdown, so that a job cannot block a reboot.
 	maxShutdownDelay = 2 * time.Minute
-	// maxShutdownGrace is when a shutdown kills the tasks that are still within their kill timeouts. That leaves time to
-	// unmount their volumes before systemd gives up, see dist/drover-shutdown.service.
+	// maxShutdownGrace is when a shutdown kills the tasks that are still within their kill timeouts. That leaves time
+	// to unmount their volumes before systemd gives up, see dist/drover-shutdown.service.
 	maxShutdownGrace = 20 * time.Minute
 	// shutdownSlack is added to the time that the tasks may take, for a slow machine.
 	shutdownSlack = time.Minute
