@@ -80,7 +80,8 @@ func (g *groupDiff) leave(d *jobDiff, s *slot) {
 		})
 
 	// The failed version must not run either, because its before_deploy command has not succeeded.
-	case old != nil && len(s.live) == 0 && g.rollout.Count > 0 && g.status == state.RolloutFailed && g.waitsForUser(d, s):
+	case old != nil && len(s.live) == 0 && g.rollout.Count > 0 && g.status == state.RolloutFailed &&
+		g.waitsForUser(d, s):
 		const why = "its deployment has failed, and the old version may start again only after a revert"
 		g.waits.add(waitForDeployment, wait{request: request{index: s.index, spec: g.spec}, reason: why, blocked: true})
 	default:

@@ -60,7 +60,8 @@ func (g *groupDiff) reconcile(d *jobDiff) {
 	case g.retained:
 		g.reconcileSlots(d)
 		g.keepHealthy(d)
-		g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return g.conflict(d, r.index, g.spec) != nil })
+		hasConflict := func(r request) bool { return g.conflict(d, r.index, g.spec) != nil }
+		g.requests = slices.DeleteFunc(g.requests, hasConflict)
 		if g.status != state.RolloutFailed {
 			g.skipDisplacedSlots(d)
 		}

@@ -48,47 +48,72 @@ func Conflicts(snap *state.Snapshot, j, older *state.Job, group string) map[Slot
 
 	h := readHistory(snap, j, older, group)
 	current := cmp.Or(j.Group(group), older.Group(group))
-	ordered := j.Rollout.Failed() && OrdersRevert(snap, j, successorOf(j, current))
-	staysUpdated, emptiedBy := j.Group(group) != nil && h.staysUpdated(current), h.emptiedBy()
-
-	// The job was stopped during the update, and the allocations that would show how far that got have been collected.
-	r, isProtected := j.Rollout, staysUpdated || len(h.mountsOf(older, group)) > 0
-	mayHaveRun := r != nil && !r.AwaitsBefore() && !r.AwaitsSnapshots() && !r.Groups[group].Canarying()
-	isUnknown := j.Stop && len(h.last) == 0 && isProtected && mayHaveRun && current.MaxCount() > 0
+	staysUpdated := j.Group(group) != nil && h.staysUpdated(current)
+	f := groupFacts{
+		ordered:      j.Rollout.Failed() && OrdersRevert(snap, j, successorOf(j, current)),
+		staysUpdated: staysUpdated,
+		emptiedBy:    h.emptiedBy(),
+		isUnknown:    h.hasLostTrack(current, staysUpdated),
+	}
 
 	conflicts := map[Slot]Conflict{}
 	for _, slot := range h.slots(current) {
-		last, lastStarted := h.last[slot], h.lastStarted[slot]
-		switch write, isWritten := h.newerWrite(slot); {
-		// A user stopped the old version, and then deployed another.
-		case emptiedBy != nil:
-			conflicts[slot] = Conflict{Version: emptiedBy.Version}
-
-		// The user has asked for the old version, whatever the failed one has done.
-		case ordered:
-
-		// The newer version may have migrated a volume.
-		case isWritten && !write.Pending:
-			conflicts[slot] = write
-
-		// It has data in its allocation, which the next one in the slot inherits, or its work is done.
-		case h.isNewer(lastStarted) && (imagevolume.Kept(lastStarted) || snap.Completed(lastStarted)):
-			conflicts[slot] = Conflict{Version: lastStarted.JobVersion}
-
-		// It has taken the slot, whether or not it has started, and the group's settings keep it there.
-		case staysUpdated && last != nil && !h.isEquivalent(last):
-			conflicts[slot] = Conflict{Version: last.JobVersion}
-
-		// Nothing proves that it has not.
-		case isUnknown:
-			conflicts[slot] = Conflict{Version: j.Version}
-
-		// It has not started on the volume yet, but may do so at any moment.
-		case isWritten:
-			conflicts[slot] = write
+		if conflict, found := h.conflictIn(slot, f); found {
+			conflicts[slot] = conflict
 		}
 	}
 	return conflicts
+}
+
+// groupFacts is what Conflicts knows about all slots of a group.
+type groupFacts struct {
+	ordered      bool       // a user has asked for the older version
+	staysUpdated bool       // see history.staysUpdated
+	emptiedBy    *state.Job // see history.emptiedBy
+	isUnknown    bool       // see history.hasLostTrack
+}
+
+// conflictIn applies the rule of Conflicts to one slot.
+func (h *history) conflictIn(slot Slot, f groupFacts) (_ Conflict, found bool) {
+	last, lastStarted := h.last[slot], h.lastStarted[slot]
+	write, isWritten := h.newerWrite(slot)
+
+	switch {
+	// A user stopped the old version, and then deployed another.
+	case f.emptiedBy != nil:
+		return Conflict{Version: f.emptiedBy.Version}, true
+
+	// The user has asked for the old version, whatever the failed one has done.
+	case f.ordered:
+		return Conflict{}, false
+
+	// The newer version may have migrated a volume.
+	case isWritten && !write.Pending:
+		return write, true
+
+	// It has data in its allocation, which the next one in the slot inherits, or its work is done.
+	case h.isNewer(lastStarted) && (imagevolume.Kept(lastStarted) || h.snap.Completed(lastStarted)):
+		return Conflict{Version: lastStarted.JobVersion}, true
+
+	// It has taken the slot, whether or not it has started, and the group's settings keep it there.
+	case f.staysUpdated && last != nil && !h.isEquivalent(last):
+		return Conflict{Version: last.JobVersion}, true
+
+	// Nothing proves that it has not.
+	case f.isUnknown:
+		return Conflict{Version: h.job.Version}, true
+	}
+
+	// If it has not started on the volume yet, it may do so at any moment.
+	return write, isWritten
+}
+
+// hasLostTrack reports whether the job was stopped during the update, and the allocations that would show how far that
+// got have been collected.
+func (h *history) hasLostTrack(g *state.TaskGroup, staysUpdated bool) bool {
+	r, isProtected := h.job.Rollout, staysUpdated || len(h.mountsOf(h.older, h.group)) > 0
+	mayHaveRun := r != nil && !r.AwaitsBefore() && !r.AwaitsSnapshots() && !r.Groups[h.group].Canarying()
+	return h.job.Stop && len(h.last) == 0 && isProtected && mayHaveRun && g.MaxCount() > 0
 }
 
 // successorOf returns the group to which the job has renamed g, or else g.
