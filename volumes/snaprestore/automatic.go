@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/volumes/imagevolume"
 )
 
@@ -15,7 +16,8 @@ func Automatic(snap *state.Snapshot, j *state.Job) (r *state.SnapshotRestore, gr
 	ro := j.Rollout
 	undecided := ro != nil && (!ro.Ended() || ro.Failed()) && !ro.Unrestored && !j.AutoReverted()
 	outdated := snap.Passive() || j.SubmitTime < snap.RestoredAt() // the version may have served since the backup
-	if !undecided || len(ro.Covered) == 0 || outdated {
+	asks := func(g state.TaskGroup) bool { return g.Update.RevertData }
+	if !undecided || outdated || (len(ro.Covered) == 0 && !slices.ContainsFunc(j.TaskGroups, asks)) {
 		return nil, nil
 	}
 
@@ -151,8 +153,17 @@ func snapshotFlaw(snap *state.Snapshot, j, stable *state.Job, u state.UpdateSnap
 }
 
 // mayHaveAnswered returns why a group may have acknowledged writes in the versions from first on, or may be about to.
-// It returns "" only if the nodes have ruled that out.
+// It returns "" only if the nodes have ruled that out. They cannot before the upgrade to level 8 is finalized, so a
+// group with revert_data is then judged by its readiness, as it has asked for.
 func mayHaveAnswered(snap *state.Snapshot, j *state.Job, first uint64, group string) string {
+	nodesReport := snap.Level() >= feature.Healing
+	isRecorded := func(v *state.Job) bool {
+		if nodesReport {
+			return len(v.Rollout.Covered) > 0
+		}
+		return v.Group(group) != nil && v.Group(group).Update.RevertData
+	}
+
 	// Each version's rollout remembers its allocations that have ended.
 	for version := first; version <= j.Version; version++ {
 		v := j
@@ -160,7 +171,7 @@ func mayHaveAnswered(snap *state.Snapshot, j *state.Job, first uint64, group str
 			v = snap.JobVersion(j.Namespace, j.ID, version)
 		}
 
-		if v == nil || v.Rollout == nil || len(v.Rollout.Covered) == 0 {
+		if v == nil || v.Rollout == nil || !isRecorded(v) {
 			return fmt.Sprintf("it is not known whether version %d has acknowledged writes", version)
 		}
 		if progress, observed := v.Rollout.Groups[group]; progress.WasReady || !observed {
@@ -176,7 +187,7 @@ func mayHaveAnswered(snap *state.Snapshot, j *state.Job, first uint64, group str
 		switch status := snap.ClientStatus(a); {
 		case status == state.ClientLost, status == state.ClientUnknown:
 			return fmt.Sprintf("version %d may have acknowledged writes on lost node %s", a.JobVersion, a.NodeName)
-		case a.MayHaveAcknowledged(), imagevolume.Kept(a):
+		case nodesReport && a.MayHaveAcknowledged(), imagevolume.Kept(a):
 			return fmt.Sprintf("version %d may have acknowledged writes", a.JobVersion)
 		case runsSteadily(a):
 			return fmt.Sprintf("version %d is running", a.JobVersion)

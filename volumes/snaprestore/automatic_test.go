@@ -52,6 +52,9 @@ func TestAutomatic(t *testing.T) {
 	running := state.TaskState{State: state.TaskRunning, StartedAt: 1, Unacknowledged: true}
 	restarted := running
 	restarted.Restarts = 1
+	unfinalized := st.All(task(state.TaskState{StartedAt: 1, Restarts: 3}), func(c *st.Cluster) {
+		c.Level, c.Job.Rollout.Covered = 7, nil
+	})
 
 	st.Check(t, crashed, restores, st.Cases[bool]{
 		true: {
@@ -60,6 +63,7 @@ func TestAutomatic(t *testing.T) {
 			"never started":               task(state.TaskState{State: state.TaskPending}),
 			"read-only bind mount":        mounts("/etc/app:/etc/app:ro"),
 			"no_fallback and revert_data": st.All(noFallback, revertData),
+			"revert_data at level 7":      st.All(unfinalized, revertData),
 		},
 		false: {
 			"the node does not know":   st.All(revertData, task(state.TaskState{StartedAt: 1, Restarts: 3})),
@@ -69,6 +73,9 @@ func TestAutomatic(t *testing.T) {
 			"the node is disconnected": st.Disconnected("a"),
 			"the node has no record":   st.Exited,
 			"registered at level 7":    func(c *st.Cluster) { c.Job.Rollout.Covered = nil },
+			"by default at level 7":    unfinalized,
+			"was ready at level 7":     st.All(unfinalized, revertData, wasReady),
+			"finalized since":          st.All(unfinalized, revertData, func(c *st.Cluster) { c.Level = 8 }),
 			"taken before the stop":    func(c *st.Cluster) { c.Job.Rollout.Snapshots[0].AfterStop = false },
 			"another writer":           func(c *st.Cluster) { c.AddJob("other", "data") },
 			"bind mount":               mounts("/srv/app:/srv/app"),
