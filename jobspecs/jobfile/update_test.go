@@ -124,3 +124,12 @@ func TestRetryKeepsTheSnapshot(t *testing.T) {
 		t.Errorf("after a removal, the list is %q", listed(v))
 	}
 }
+
+func TestGeneratedJobIsRecognizedWithoutItsFile(t *testing.T) {
+	if j := shop(t).Job; !deploy.LooksGenerated(j, &j.TaskGroups[0]) {
+		t.Error("LooksGenerated does not match the skeleton")
+	}
+	if j := written(t, handwritten).Job; deploy.LooksGenerated(j, &j.TaskGroups[0]) {
+		t.Error("LooksGenerated matches a user's job")
+	}
+}

@@ -131,13 +131,14 @@ func OrdersRevert(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) bool {
 		return false
 	}
 
-	// A version that only scales the job has no source.
+	// A version that a client has read, changed and sent back has no source, or JSON without the header.
 	for _, v := range snap.JobVersions(j.Namespace, j.ID) {
-		if source := snap.Submission(j.Namespace, j.ID, v.Version); source != nil && v.CreateIndex == j.CreateIndex {
+		source := snap.Submission(j.Namespace, j.ID, v.Version)
+		if source != nil && source.Format == state.FormatHCL && v.CreateIndex == j.CreateIndex {
 			return !strings.HasPrefix(source.Source, deploy.Header)
 		}
 	}
-	return true
+	return !deploy.LooksGenerated(j, g)
 }
 
 // StaysUpdated reports whether a group's settings keep the older version out of a slot that it has left.

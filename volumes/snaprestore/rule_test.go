@@ -2,7 +2,9 @@ package snaprestore
 
 import (
 	"testing"
+	"time"
 
+	"github.com/drover-io/drover/api/deploy"
 	st "github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -106,6 +108,36 @@ func TestScheduledRunsWaitForTheirVersion(t *testing.T) {
 		false: {
 			"unchanged": unstarted(state.ClientFailed),
 			"released":  func(c *st.Cluster) { c.Job.Rollout.Proven = true },
+		},
+	})
+}
+
+func TestOrdersRevert(t *testing.T) {
+	orders := func(c *st.Cluster) bool { return OrdersRevert(c.Snapshot(), c.Job, &c.Job.TaskGroups[0]) }
+	generated := group(func(g *state.TaskGroup) {
+		g.Name, g.Tasks[0].Name, g.Update.AutoRevert = "db", "db", true
+		g.RestartPolicy = state.RestartPolicy{
+			Attempts: 3, Delay: 2 * time.Second, Interval: time.Minute, Mode: state.RestartModeDelay,
+		}
+	})
+	source := func(version uint64, format, text string) st.Change {
+		return func(c *st.Cluster) {
+			c.Add(&state.VersionSubmission{
+				Namespace: c.Job.Namespace, JobID: c.Job.ID, Version: version,
+				Submission: state.Submission{Format: format, Source: text},
+			})
+		}
+	}
+
+	st.Check(t, st.All(failedUpdate, generated), orders, st.Cases[bool]{
+		true: {
+			"the header was removed":  st.All(source(0, state.FormatHCL, deploy.Header), source(1, state.FormatHCL, "job")),
+			"another job without one": group(func(g *state.TaskGroup) { g.RestartPolicy.Attempts = 2 }),
+		},
+		false: {
+			"generated":           source(1, state.FormatHCL, deploy.Header),
+			"the file was pruned": nil,
+			"sent back as JSON":   st.All(source(0, state.FormatHCL, deploy.Header), source(1, state.FormatJSON, "{}")),
 		},
 	})
 }
