@@ -157,12 +157,12 @@ func (s *service) writesAlone() bool {
 // for that. auto_revert applies to all groups, so it would run the old version of a migration on migrated data.
 func (c *converter) failureAction(g *group, action string, b *body) {
 	at := g.name + ".deploy.update_config.failure_action"
-	hasVolume := len(writtenVolumes(g)) > 0 && !g.isScheduled() && !c.isOneShot(g)
+	isGuarded := len(writtenVolumes(g)) > 0 && !g.isScheduled() && !c.isOneShot(g) && !c.in.Unguarded
 	switch {
-	case action == "" && hasVolume: // it returns with its data, if that loses no write
+	case action == "" && isGuarded: // it returns with its data, if that loses no write
 	case action != "rollback":
 		b.Set("no_fallback", true)
-	case slices.ContainsFunc(c.groups, c.isOneShot) && hasVolume: // only an order returns it on changed data
+	case slices.ContainsFunc(c.groups, c.isOneShot) && isGuarded: // only an order returns it on changed data
 		b.Set("auto_revert", true)
 	case slices.ContainsFunc(c.groups, c.isOneShot):
 		c.note(at, "the project is not rolled back, because its one-shot services would run again; only unhealthy "+

@@ -147,3 +147,24 @@ func TestInvalidPoolVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestServiceWithAVolumeStaysUpdatedBelowLevel8(t *testing.T) {
+	for _, config := range []string{"", "failure_action: rollback"} {
+		in := inputToApply(t, map[string]string{"compose.yml": `name: shop
+services:
+  db: {image: db, restart: always, volumes: [data:/data], deploy: {update_config: {` + config + `}}}
+  migrate: {image: migrations, restart: "no", depends_on: [db]}
+  web: {image: app, depends_on: {migrate: {condition: service_completed_successfully}}}
+volumes: {data: {}}
+`})
+		in.Unguarded = true
+		r, err := Convert(t.Context(), in)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if u := parseChecked(t, in.Dir, r).Group("db").Update; u.NoFallback != (config == "") || u.AutoRevert {
+			t.Errorf("%q: the database has %+v", config, u)
+		}
+	}
+}
