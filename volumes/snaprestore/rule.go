@@ -42,6 +42,12 @@ type Conflict struct {
 // of images and paths on a node count as volumes. A slot also stays with the newer version if its group has
 // no_fallback, if it has completed its work, or if a user had emptied the group before the update.
 func Conflicts(snap *state.Snapshot, j, older *state.Job, group string) map[Slot]Conflict {
+	return conflictsOf(snap, j, older, group, false)
+}
+
+// conflictsOf implements Conflicts. With staysEmpty, the group would get the older version and a count of 0, so it does
+// not matter that a user has emptied it. Its data still does, because the next scaling starts that version.
+func conflictsOf(snap *state.Snapshot, j, older *state.Job, group string, staysEmpty bool) map[Slot]Conflict {
 	if older.Group(group) == nil || sameCode(older, j, group) {
 		return nil
 	}
@@ -52,8 +58,10 @@ func Conflicts(snap *state.Snapshot, j, older *state.Job, group string) map[Slot
 	f := groupFacts{
 		ordered:      j.Rollout.Failed() && OrdersRevert(snap, j, successorOf(j, current)),
 		staysUpdated: staysUpdated,
-		emptiedBy:    h.emptiedBy(),
 		isUnknown:    h.hasLostTrack(current, staysUpdated),
+	}
+	if !staysEmpty {
+		f.emptiedBy = h.emptiedBy()
 	}
 
 	conflicts := map[Slot]Conflict{}
@@ -200,11 +208,11 @@ func KeptGroups(snap *state.Snapshot, j, stable *state.Job, restored []string) (
 		staysEmpty := covered && progress.Count == 0 && g.Scaling == nil
 		isRestored := func(name string) bool { return slices.Contains(restored, name) }
 		p := j.Predecessor(g.Name)
-		if staysEmpty || isRestored(g.Name) || (p != nil && slices.ContainsFunc(p.Successors, isRestored)) {
+		if isRestored(g.Name) || (p != nil && slices.ContainsFunc(p.Successors, isRestored)) {
 			continue
 		}
 
-		if len(Conflicts(snap, j, stable, g.Name)) > 0 {
+		if len(conflictsOf(snap, j, stable, g.Name, staysEmpty)) > 0 {
 			kept = append(kept, g.Name)
 		}
 	}

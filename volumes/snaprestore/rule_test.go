@@ -112,6 +112,20 @@ func TestScheduledRunsWaitForTheirVersion(t *testing.T) {
 	})
 }
 
+func TestGroupThatWasScaledToZeroKeepsTheVersionOfItsData(t *testing.T) {
+	isKept := func(c *st.Cluster) bool {
+		snap := c.Snapshot()
+		return len(KeptGroups(snap, c.Job, snap.JobVersion("default", "db", 0), nil)) > 0
+	}
+	scaled := func(c *st.Cluster) {
+		c.Job.TaskGroups[0].Count, c.Job.Rollout.Groups["main"] = 0, state.GroupRollout{}
+	}
+	st.Check(t, st.All(failedUpdate, scaled), isKept, st.Cases[bool]{
+		true:  {"the volume is newer": nil},
+		false: {"unchanged": unstarted(state.ClientFailed), "read-only": st.ReadOnly},
+	})
+}
+
 func TestOrdersRevert(t *testing.T) {
 	orders := func(c *st.Cluster) bool { return OrdersRevert(c.Snapshot(), c.Job, &c.Job.TaskGroups[0]) }
 	generated := group(func(g *state.TaskGroup) {
