@@ -28,7 +28,7 @@ func (s *Snapshot) StopTime(a *Alloc) time.Duration {
 // time in which allocations stop within their grace periods does not count, because the group may need their slots,
 // volumes or capacity. It does count once the group has an allocation that fails to become healthy.
 func (s *Snapshot) ProgressDue(j *Job, g *TaskGroup, since int64) int64 {
-	stops, triedAt := s.gracefulStops(j), s.firstTry(j, g.Name, since)
+	stops, triedAt := s.gracefulStops(j, since), s.firstTry(j, g.Name, since)
 	slices.SortFunc(stops, func(a, b period) int { return cmp.Compare(a.from, b.from) })
 
 	due, counted := since+int64(g.Update.ProgressDeadline), since
@@ -44,11 +44,12 @@ func (s *Snapshot) ProgressDue(j *Job, g *TaskGroup, since int64) int64 {
 type period struct{ from, to int64 }
 
 // gracefulStops returns when the allocations of a job, and of those that it replaces, were stopping. A stop that is in
-// progress is expected to take all its time.
-func (s *Snapshot) gracefulStops(j *Job) (stops []period) {
+// progress is expected to take all its time. Allocations that were placed after since are left out, so that a
+// deployment that keeps placing and stopping them ends.
+func (s *Snapshot) gracefulStops(j *Job, since int64) (stops []period) {
 	for _, id := range slices.Concat(j.Replaces, []string{j.ID}) {
 		for a := range s.AllocsByJob(j.Namespace, id) {
-			if !a.TerminalDesired() {
+			if !a.TerminalDesired() || a.CreateTime > since {
 				continue
 			}
 
