@@ -119,11 +119,13 @@ func (g *groupDiff) permittedSpec(d *jobDiff, s *slot) *groupSpec {
 	case to == g.spec || g.mayStart(d, s, g.fallback):
 		return to
 
-	// The fallback must not start. What runs may continue, because the deployment does not advance.
-	case g.mayStay(d, s) && !d.runsVersion(s.incumbent(), d.job):
+	// The fallback must not start, and the deployment does not advance. The slot keeps the version that it has.
+	case s.incumbent() == nil || d.runsVersion(s.incumbent(), d.job):
+		return g.spec
+	case g.mayStay(d, s):
 		return nil
 	}
-	return g.spec
+	return cmp.Or(g.incumbentSpec(d, s), g.spec)
 }
 
 // fallsBackTogether reports whether a slot returns to the fallback because the deployment has failed in any group.

@@ -112,6 +112,12 @@ func ownSnapshots(snap *state.Snapshot, j, stable *state.Job,
 	if obstacle != "" {
 		return nil, obstacle
 	}
+
+	// The rollback would have the count of a superseded attempt, and so start a version that a user has stopped.
+	mayRefill := j.Version > stable.Version+1 && j.Rollout.Groups[group].Count > 0 && stable.Group(group) != nil
+	if mayRefill && readHistory(snap, j, stable, group).emptiedBy() != nil {
+		return nil, "the old version was scaled to 0"
+	}
 	return volumes, ""
 }
 
