@@ -168,3 +168,15 @@ volumes: {data: {}}
 		}
 	}
 }
+
+// The cluster would refuse the job, because it lists a volume that neither exists nor has a capacity.
+func TestVolumeWithOnlyReplicasIsNotListedForSnapshots(t *testing.T) {
+	_, j := convertApplication(t, `name: shop
+services:
+  db: {image: db, restart: always, volumes: [data:/data]}
+volumes: {data: {x-drover: {replicas: 1}}}
+`)
+	if g := j.Group("db"); len(g.Update.SnapshotVolumes()) > 0 || !g.Singleton {
+		t.Errorf("the group lists %q, and Singleton is %t", g.Update.SnapshotVolumes(), g.Singleton)
+	}
+}

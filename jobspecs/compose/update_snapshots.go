@@ -36,6 +36,7 @@ func (c *converter) snapshotVolumes(g *group) (names []string) {
 		}
 	}
 
+	names = slices.DeleteFunc(names, func(name string) bool { return c.pools[name].capacity == "" })
 	slices.Sort(names)
 	return slices.Compact(names)
 }
