@@ -2,6 +2,7 @@ package snaprestore
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -285,6 +286,9 @@ func (h *history) compare(group string, version uint64) comparison {
 	return c
 }
 
+// checkedMeta is the key of a task's metadata in which `drover deploy` repeats the port and the check.
+const checkedMeta = "checked"
+
 // sameCode reports whether two versions of a group differ at most in what cannot change the format of their data:
 // counts, resources, ports, checks, and how the tasks are restarted and stopped.
 func sameCode(a, b *state.Job, group string) bool {
@@ -297,6 +301,11 @@ func sameCode(a, b *state.Job, group string) bool {
 			t := &g.Tasks[i]
 			t.Resources, t.RestartPolicy, t.LogConfig = state.Resources{}, state.RestartPolicy{}, state.LogConfig{}
 			t.KillTimeout, t.ShutdownDelay, t.Probes = 0, 0, nil
+
+			meta := map[string]string{}
+			maps.Copy(meta, t.Meta)
+			delete(meta, checkedMeta)
+			t.Meta = meta
 		}
 
 		only := *j

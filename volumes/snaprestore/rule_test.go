@@ -1,6 +1,7 @@
 package snaprestore
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -68,10 +69,19 @@ func TestConflicts(t *testing.T) {
 		c.Job.TaskGroups[0].Tasks[0].BeforeDeploy = &state.BeforeDeploy{Command: "migrate"}
 		c.Job.Rollout.Before = &state.BeforeRun{}
 	}
+	onlyMeta := func(key string) st.Change {
+		return func(c *st.Cluster) {
+			g := c.Snapshot().JobVersion("default", "db", 0).TaskGroups[0]
+			g.Tasks = slices.Clone(g.Tasks)
+			g.Tasks[0].Meta = map[string]string{key: "8080/typo"}
+			c.Job.TaskGroups[0] = g
+		}
+	}
 
 	st.Check(t, failedUpdate, answer, st.Cases[string]{
 		"barred": {
 			"started":                    nil,
+			"other metadata":             onlyMeta("release"),
 			"implied auto_revert":        st.All(autoRevert, automatic),
 			"auto_revert, but paused":    st.All(autoRevert, func(c *st.Cluster) { c.Job.Rollout.Status = "paused" }),
 			"unreported on a down node":  st.All(unstarted(state.ClientPending), st.Down("a")),
@@ -83,6 +93,7 @@ func TestConflicts(t *testing.T) {
 		},
 		"waits": {"unreported": unstarted(state.ClientPending)},
 		"starts": {
+			"check of deploy": onlyMeta("checked"),
 			"never started":   unstarted(state.ClientFailed),
 			"auto_revert":     autoRevert,
 			"max_surge":       update(func(u *state.UpdateStrategy) { u.MaxSurge = new(1) }),
@@ -142,16 +153,17 @@ func TestOrdersRevert(t *testing.T) {
 			})
 		}
 	}
+	first := source(0, state.FormatHCL, deploy.Header)
 
 	st.Check(t, st.All(failedUpdate, generated), orders, st.Cases[bool]{
 		true: {
-			"the header was removed":  st.All(source(0, state.FormatHCL, deploy.Header), source(1, state.FormatHCL, "job")),
+			"the header was removed":  st.All(first, source(1, state.FormatHCL, "job")),
 			"another job without one": group(func(g *state.TaskGroup) { g.RestartPolicy.Attempts = 2 }),
 		},
 		false: {
 			"generated":           source(1, state.FormatHCL, deploy.Header),
 			"the file was pruned": nil,
-			"sent back as JSON":   st.All(source(0, state.FormatHCL, deploy.Header), source(1, state.FormatJSON, "{}")),
+			"sent back as JSON":   st.All(first, source(1, state.FormatJSON, "{}")),
 		},
 	})
 }

@@ -14,7 +14,10 @@ import (
 )
 
 func TestDatabaseHasNoFallbackUnlessTheClusterGuardsItsData(t *testing.T) {
-	const project = "name: shop\nservices: {db: {image: db, restart: always, volumes: [data:/data]}}\nvolumes: {data: {}}"
+	const project = `name: shop
+services: {db: {image: db, restart: always, volumes: [data:/data]}}
+volumes: {data: {}}
+`
 	for level, want := range map[int]bool{7: true, 8: false} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
