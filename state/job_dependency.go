@@ -251,7 +251,8 @@ func (j *Job) OrderedDependencies(group string) (out []Dependency) {
 func (s *Snapshot) heldVersion(j *Job, g *TaskGroup, version uint64) *Job {
 	awaitsData := s.RestoreHolding(j) != nil || (j.Rollout != nil && j.Rollout.Unrestored)
 	held := awaitsData || j.Rollout.AwaitsBefore() || j.Rollout.AwaitsSnapshots()
-	if r := j.Rollout; s.Level() >= feature.OlderVersionMoves {
+	if s.Level() >= feature.OlderVersionMoves {
+		r := j.Rollout
 		standsStill := r != nil && (r.Failed() || r.Status == RolloutPaused || r.canarying())
 		held = held || standsStill || !g.RollsOut()
 	}

@@ -88,7 +88,8 @@ func focusedShapes() []shape {
 	}
 	for i := range all {
 		s := &all[i]
-		s.volume, s.pool, s.count, s.spare = true, true, max(1, s.count), []int{2, 2}
+		s.volume, s.pool = true, true
+		s.count, s.spare = max(1, s.count), []int{2, 2}
 	}
 
 	return append(all,
