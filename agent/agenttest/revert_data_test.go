@@ -404,7 +404,7 @@ func (l *releaseLog) awaitFailure(id, reason string) {
 	})
 }
 
-// The first allocation answers clients and is replaced. Its successors crash at once.
+// A release answers clients, and is superseded before it is healthy by one that crashes. Its writes must stay.
 func TestAutomaticRevertDataRemembersEndedAllocations(t *testing.T) {
 	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
 		l.deploy(revertingJob("a", false))
@@ -413,10 +413,10 @@ func TestAutomaticRevertDataRemembersEndedAllocations(t *testing.T) {
 		l.submit(l.via, slow)
 		time.Sleep(10 * time.Second)
 
-		l.submit(l.via, revertingJob("bad", false))
-		l.awaitFailure("db", "version 1 may have acknowledged writes")
+		l.deploy(revertingJob("bad", false))
+		l.wantData("pg", "", "+a-a+b-b+b")
 		if resp, _, err := l.via.API.JobVersions(t.Context(), "db", api.QueryOptions{}); err != nil ||
-			!resp.Versions[1].Rollout.Groups[slow.TaskGroups[0].Name].WasReady {
+			!resp.Versions[2].Rollout.Groups[slow.TaskGroups[0].Name].WasReady {
 			t.Errorf("version 1 does not remember its writes: %v", err)
 		}
 	})
