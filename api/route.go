@@ -190,7 +190,6 @@ func Routes() []Route {
 		nodeRoutes(),
 		nodeMetadataRoutes(),
 		nodePoolRoutes(),
-		restartRoutes(),
 		imageRoutes(),
 		imageUpdateRoutes(),
 		registryRoutes(),

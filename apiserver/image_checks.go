@@ -222,11 +222,7 @@ func (s *Server) updateAutomatically(
 	}
 
 	cmd := s.imageUpdate(snap, old, pins)
-	next := cmd.Jobs[0].Job
-	if err := s.ownResolver(ctx, snap).CheckNotOlder(ctx, &s.platforms, time.Now(), old, next); err != nil {
-		return err
-	}
-	if err := s.describeOwn(ctx, snap, next); err != nil {
+	if err := s.describeOwn(ctx, snap, cmd.Jobs[0].Job); err != nil {
 		return err
 	}
 

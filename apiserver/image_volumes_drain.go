@@ -46,9 +46,9 @@ func (c *call) checkDrainKeepsData(spec *api.DrainSpec) error {
 }
 
 // checkStopKeepsData refuses to replace an allocation whose VOLUME has no volume yet. Only a new version gets one.
-func (c *call) checkStopKeepsData(allocID string) error {
+func (c *call) checkStopKeepsData() error {
 	snap := c.s.b.State.Snapshot()
-	a := snap.Alloc(allocID)
+	a := snap.Alloc(c.id())
 	if a == nil || !answersNow(snap.Node(a.NodeID)) {
 		return nil
 	}

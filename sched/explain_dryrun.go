@@ -153,8 +153,7 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	for _, r := range g.placed {
 		n := p.capacity.fleet.nodes[r.pos].node
 		c := state.PlannedCopy{
-			Name: state.CopyName(out.diff.job.ID, gp.TaskGroup, r.index), NodeID: n.ID, NodeName: n.Name,
-			Reason: "new allocation",
+			Name: out.diff.allocName(gp.TaskGroup, r.index), NodeID: n.ID, NodeName: n.Name, Reason: "new allocation",
 		}
 		if r.kind == requestMissing {
 			gp.Place++

@@ -7,7 +7,6 @@ import (
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/order"
-	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // launchBatch limits the runs that one command starts. Each run is a new job.
@@ -54,7 +53,7 @@ func (c *Calendar) LaunchesExcept(
 		case len(out.Launches) == launchBatch:
 			wake = now
 			return false
-		case paused(d.key.Namespace), snaprestore.HoldsRuns(snap, snap.Job(d.key.Namespace, d.key.ID)):
+		case paused(d.key.Namespace):
 			return true
 		}
 		j := snap.Job(d.key.Namespace, d.key.ID)

@@ -162,7 +162,6 @@ func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
 		}
 	}
 	d.rollout = d.rolloutChange(*next)
-	d.dataRule.SetStatus(next.Status)
 }
 
 func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
@@ -379,7 +378,7 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 		return fmt.Sprintf("%s: %s", a.Name, a.ResizeError())
 	}
 
-	due := d.snap.ProgressDue(d.job, g.spec.group, g.rollout.Since)
+	due := g.rollout.Since + int64(deadline)
 	isPod := g.spec.group.Pod != nil // only the deadline, if any, fails a rollout of pods
 	isOutage := g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll())
 	switch {

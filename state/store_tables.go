@@ -66,7 +66,6 @@ func tables() []anyTable {
 		newTable(stackSourceTable()),
 		newTable(snapshotRestoreTable()),
 		newTable(imageCheckTable()),
-		newTable(restartTable()),
 	}
 }
 

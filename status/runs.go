@@ -77,7 +77,7 @@ func Interruption(snap *state.Snapshot, run *state.Job) Interrupt {
 	}
 
 	for a := range snap.AllocsByJob(run.Namespace, run.ID) {
-		if a.NextAllocation == "" && (a.RanOutOfTime() || (snap.Completed(a) && hasTimedOut(a))) {
+		if snap.Completed(a) && a.NextAllocation == "" && hasTimedOut(a) {
 			return TimedOut
 		}
 	}

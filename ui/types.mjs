@@ -66,7 +66,6 @@ const rootTypes = [
   "JobScaleStatus",
   "TaskAdvice",
   "RebalancePlan",
-  "RestartAnswer",
   "VolumeView",
   "VolumeSnapshots",
   "ACLPolicyView",

@@ -25,7 +25,6 @@ const (
 const (
 	AwaitsChecks     = "checks"
 	AwaitsImageCheck = "image_check"
-	AwaitsUptime     = "uptime"
 )
 
 // classify returns the state of an allocation that fills a slot, and what it awaits.
@@ -65,14 +64,10 @@ func (s *survey) classifyActive(g *state.TaskGroup, x *Alloc) (allocState, await
 		return AllocNotReady, awaits
 	case x.Resizing:
 		return AllocStabilizing, awaits
-	case s.batch:
+	case s.batch, !exiting && s.isReady(g, x):
 		return AllocRunning, awaits
-	case exiting || !s.isReady(g, x):
-		return AllocStabilizing, awaits
-	case s.lacksUptime(g, x):
-		return AllocStabilizing, AwaitsUptime
 	}
-	return AllocRunning, awaits
+	return AllocStabilizing, awaits
 }
 
 // isReady reports whether a running allocation of a service or system job is as ready as the goal requires.
@@ -97,7 +92,7 @@ func (s *survey) needsHealth(g *state.TaskGroup) bool {
 	}
 
 	r := s.Job.Rollout
-	if !s.failsFast(g) || r == nil || !r.Fresh {
+	if !s.FailFast || r == nil || !r.Fresh {
 		return false
 	}
 	_, deployed := r.Groups[g.Name]
@@ -115,7 +110,7 @@ func (s *survey) passesChecks(g *state.TaskGroup, x *Alloc) bool {
 func (s *survey) checkProgress(g *state.TaskGroup, x *Alloc) (hopeless bool, awaits string) {
 	unhealthy := x.Health == state.HealthUnhealthy
 	switch {
-	case !s.Goal.FollowsChange(), DeploysPods(s.Job):
+	case !s.Goal.followsChange(), DeploysPods(s.Job):
 		return false, ""
 	case s.Goal == Verified && unhealthy:
 		return true, ""
@@ -128,7 +123,7 @@ func (s *survey) checkProgress(g *state.TaskGroup, x *Alloc) (hopeless bool, awa
 	r := s.Job.Rollout
 	leaderDecides := r != nil && !r.Ended() && x.CreateIndex >= s.Job.JobModifyIndex
 	unhealthyInDocker := !leaderDecides && failfast.IsUnhealthyInDocker(g, x.TaskStates)
-	return unhealthy || unhealthyInDocker || s.missedHealthyDeadline(g, x), AwaitsChecks
+	return unhealthy || unhealthyInDocker, AwaitsChecks
 }
 
 // isExiting reports whether a task has failed or all tasks have exited. The allocation's status can still be running

@@ -20,9 +20,11 @@ func DeploysPods(j *state.Job) bool {
 	return j.Rollout != nil && !j.Rollout.Ended() && slices.ContainsFunc(j.TaskGroups, isPod)
 }
 
-// FailsFast reports whether the leader applies update.fail_fast to any group in a job's deployment.
-func FailsFast(j *state.Job) bool {
-	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return j.FailsFast(&g) })
+// LeaderFailsFast reports whether the leader applies update.fail_fast to all groups of a job's deployment.
+func LeaderFailsFast(j *state.Job) bool {
+	waits := func(g state.TaskGroup) bool { return !g.Update.FailFast }
+	r := j.Rollout
+	return r != nil && !r.Ended() && !j.AutoReverted() && !slices.ContainsFunc(j.TaskGroups, waits)
 }
 
 // AwaitsBefore reports whether only the before_deploy command can advance a job's deployment.
@@ -42,8 +44,7 @@ func WaitsForChecks(j *state.Job, g *state.TaskGroup) bool {
 // IsRelease reports whether a job has settings that a Compose project gets only with x-drover.
 func IsRelease(j *state.Job) bool {
 	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
-		staysOrHasData := g.Update.NoFallback || g.KeepsData()
-		return g.Schedule != nil || g.Update.FallBackTogether || (g.Update.FailFast && staysOrHasData)
+		return g.Schedule != nil || g.Update.FallBackTogether || (g.Update.FailFast && g.Update.NoFallback)
 	})
 }
 

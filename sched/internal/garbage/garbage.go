@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 	"github.com/drover-io/drover/volumes/locality"
-	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // Retention periods, in cluster time, and limits of garbage collection.
@@ -184,7 +183,7 @@ func (c *collector) dependsOnOthers(k state.JobKey) bool {
 // alive, and when the last one finished.
 func (c *collector) superseded(j *state.Job, data map[*state.Alloc]bool) (out []*state.Alloc, alive bool,
 	latest int64) {
-	last, disks, evidence := c.newest(j), c.withDisk(j), snaprestore.Evidence(c.snap, j)
+	last, disks := c.newest(j), c.withDisk(j)
 	latest = j.SubmitTime
 	if j.Runs != nil {
 		latest = max(latest, j.Runs.Stopped)
@@ -196,7 +195,7 @@ func (c *collector) superseded(j *state.Job, data map[*state.Alloc]bool) (out []
 		case !finished:
 			alive = true
 		case c.precedesUnstarted(a, last[order.SlotOf(a)]):
-		case last[order.SlotOf(a)] != a && !data[a] && !disks[a] && !evidence[a]:
+		case last[order.SlotOf(a)] != a && !data[a] && !disks[a]:
 			out = append(out, a)
 		}
 	}

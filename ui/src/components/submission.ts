@@ -52,7 +52,6 @@ const nonSpecFields = new Set([
   "ImagePlatforms",
   "ScheduleOf",
   "TriedImages",
-  "FailFastRequested",
   "Hold",
   "OneOff",
   "Origin",

@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/feature"
 )
 
 // loadProject converts the Compose project of an apply, if it has one, and adds its job to files.
@@ -207,16 +206,7 @@ func (o *applyOptions) adaptProject(ctx context.Context, a *cli.App, c *api.Clie
 	isDropped := func(name string) bool {
 		return !slices.ContainsFunc(next, func(other string) bool { return succeeds(other, name) })
 	}
-
-	mayFallBack := func(g state.TaskGroup) bool { return g.KeepsData() && !g.Update.NoFallback }
-	if slices.ContainsFunc(o.projectJob.TaskGroups, mayFallBack) {
-		info, err := c.AccessInfo(ctx)
-		if err != nil {
-			return fmt.Errorf("read the cluster's feature level: %w", err)
-		}
-		in.Unguarded = info.Level < feature.Healing
-	}
-	if !in.KeepCopies && !in.Unguarded && !slices.ContainsFunc(in.Copies, isDropped) {
+	if !in.KeepCopies && !slices.ContainsFunc(in.Copies, isDropped) {
 		return nil
 	}
 

@@ -3,7 +3,8 @@
 job "media" {
   group "jellyfin" {
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -86,7 +87,8 @@ job "media" {
 
   group "vpn" {
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {

@@ -3,7 +3,8 @@
 job "monitoring" {
   group "prometheus" {
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -83,7 +84,8 @@ job "monitoring" {
 
   group "grafana" {
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {

@@ -18,7 +18,8 @@ job "options" {
     }
 
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {

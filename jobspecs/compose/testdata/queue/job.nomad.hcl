@@ -3,7 +3,8 @@
 job "thumbnails" {
   group "broker" {
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {

@@ -90,7 +90,8 @@ job "shop" {
 
   group "db" {
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {

@@ -9,7 +9,8 @@ job "wiki" {
     }
 
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {
@@ -103,7 +104,8 @@ job "wiki" {
 
   group "database" {
     update {
-      max_surge = 0
+      no_fallback = true
+      max_surge   = 0
     }
 
     network {
