@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -37,6 +38,7 @@ type apiCall struct {
 	recoveryCode string        // recovery code of a snapshot
 	csiSecrets   string        // see HeaderCSISecrets
 	idempotent   bool          // safe to retry even if the route is not
+	authorized   bool          // see HeaderAllowed
 }
 
 // readInto sends a read request and decodes the response into a T.
@@ -59,6 +61,11 @@ func readInto[T any](
 func writeInto[T any](
 	ctx context.Context, c *Client, route, id string, w WriteOptions, query url.Values, body any,
 ) (*T, error) {
+	if w.FailFast && slices.Contains(c.routes[route].Query, "fail_fast") {
+		withFlag := url.Values{"fail_fast": {"true"}}
+		maps.Copy(withFlag, query)
+		query = withFlag
+	}
 	return callInto[T](ctx, c, apiCall{
 		route: route, id: id, namespace: w.Namespace, query: query, body: body,
 		requestID: cmp.Or(w.RequestID, NewRequestID()),
@@ -230,6 +237,10 @@ func (c *Client) setHeaders(h http.Header, x apiCall) {
 	h.Set(HeaderLevel, strconv.Itoa(state.MaxLevel))
 	if x.recoveryCode != "" {
 		h.Set(HeaderRecovery, x.recoveryCode)
+	}
+	if x.authorized {
+		h.Set(HeaderAllowed, "true")
+		h.Set(HeaderForwarded, c.cfg.NodeID)
 	}
 	if x.csiSecrets != "" {
 		h.Set(HeaderCSISecrets, x.csiSecrets)

@@ -73,6 +73,9 @@ func deploymentRoutes() []Route {
 	}
 	fail := writeRoute("deployment.fail", "/v1/deployment/fail/{id}", nil, "mark a deployment as failed")
 	fail.Query = []string{"reason"}
+	promote := writeRoute("deployment.promote", "/v1/deployment/promote/{id}", reflect.TypeFor[PromoteRequest](),
+		"promote the canaries of a deployment")
+	promote.Query = []string{"fail_fast"}
 
 	return []Route{
 		{
@@ -106,8 +109,7 @@ func deploymentRoutes() []Route {
 			Query: []string{"goal", "fail_fast"}, Response: reflect.TypeFor[state.Verdict](),
 			Doc: "read whether the current version of a job has succeeded, has failed or is in progress",
 		},
-		writeRoute("deployment.promote", "/v1/deployment/promote/{id}", reflect.TypeFor[PromoteRequest](),
-			"promote the canaries of a deployment"),
+		promote,
 		writeRoute("deployment.pause", "/v1/deployment/pause/{id}", reflect.TypeFor[PauseRequest](),
 			"pause or resume a deployment"),
 		fail,
@@ -143,8 +145,8 @@ func (c *Client) JobDeployment(ctx context.Context, job string, q QueryOptions) 
 	return readInto[*DeploymentView](ctx, c, "job.deployment", job, q, nil)
 }
 
-// JobVerdict reads whether the current version of a job has reached a goal, such as "deployed". With failFast, even a
-// new job must be healthy, as with update.fail_fast.
+// JobVerdict reads whether the current version of a job has reached a goal, such as "deployed". With failFast, it
+// judges all groups as with update.fail_fast.
 func (c *Client) JobVerdict(
 	ctx context.Context, job, goal string, failFast bool, q QueryOptions,
 ) (*state.Verdict, QueryMeta, error) {

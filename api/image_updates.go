@@ -32,6 +32,7 @@ func imageUpdateRoutes() []Route {
 		{
 			Name: "job.update", Method: put, Path: "/v1/jobs/update",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"fail_fast"},
 			Request: reflect.TypeFor[JobUpdateRequest](), Response: reflect.TypeFor[JobRegisterResponse](),
 			Doc: "deploy a stored job with the digests of such a plan",
 		},

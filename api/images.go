@@ -104,6 +104,8 @@ type ImageAnswer struct {
 	// Volumes lists the image's VOLUME directories, one a line, if Inspected is set. It accompanies Platforms.
 	Volumes   string `json:",omitempty"`
 	Inspected bool   `json:",omitempty"`
+	// Built is when the image was built, in seconds since the Unix epoch, or 0. It accompanies Volumes.
+	Built int64 `json:",omitempty"`
 }
 
 // VolumePaths returns the entries of Volumes.

@@ -28,6 +28,7 @@ func envFileRoutes() []Route {
 		{
 			Name: "job.env.set", Method: put, Path: "/v1/vars/env/{id}",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"fail_fast"},
 			Request: reflect.TypeFor[EnvFileChange](), Response: reflect.TypeFor[JobRegisterResponse](),
 			Doc: "deploy a job with other values in its env files",
 		},

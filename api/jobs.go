@@ -137,6 +137,8 @@ type GroupSummary struct {
 	Progress *state.Progress `json:",omitempty"`
 	Ready    int             // running allocations whose checks pass, without canaries
 	Sleeping bool            `json:",omitempty"` // the group is scaled to zero until a request arrives
+	// OutOfTime counts those of Failed that have exceeded max_run_duration without fail_on_timeout.
+	OutOfTime int `json:",omitempty"`
 }
 
 // JobSummary counts the allocations of a job by task group.
@@ -262,6 +264,7 @@ func jobWriteRoutes() []Route {
 		{
 			Name: "job.register", Method: put, Path: "/v1/jobs",
 			Capability: CapSubmitJob, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"fail_fast"},
 			Request: reflect.TypeFor[JobRegisterRequest](), Response: reflect.TypeFor[JobRegisterResponse](),
 			Doc: "create a job, update it, or start it again if it is stopped",
 		},
@@ -275,19 +278,21 @@ func jobWriteRoutes() []Route {
 		{
 			Name: "job.start", Method: put, Path: "/v1/job/{id}/start",
 			Capability: CapSubmitJob, Scope: ScopeNamespace,
-			Where: AtLeader, Write: true, Retry: true, Query: []string{"force"},
+			Where: AtLeader, Write: true, Retry: true, Query: []string{"force", "fail_fast"},
 			Response: reflect.TypeFor[JobRegisterResponse](),
 			Doc:      "start a stopped job as it last served; ?force also reruns a finished job",
 		},
 		{
 			Name: "job.scale", Method: put, Path: "/v1/job/{id}/scale",
 			Capability: CapScaleJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"fail_fast"},
 			Request: reflect.TypeFor[ScaleRequest](), Response: reflect.TypeFor[JobRegisterResponse](),
 			Doc: "change the count of a task group, or return it to the autoscaler",
 		},
 		{
 			Name: "job.revert", Method: put, Path: "/v1/job/{id}/revert",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"fail_fast"},
 			Request: reflect.TypeFor[RevertRequest](), Response: reflect.TypeFor[JobRegisterResponse](),
 			Doc: "revert a job to an older version",
 		},

@@ -65,6 +65,7 @@ type WriteOptions struct {
 	RequestID string // generated if empty; reuse it to retry a write
 
 	NoShutdownDelay bool // skip shutdown_delay when stopping or restarting tasks
+	FailFast        bool // apply update.fail_fast to the deployment that the write starts or continues
 }
 
 func (w WriteOptions) stopQuery() url.Values {

@@ -69,7 +69,7 @@ func roomRoutes() []Route {
 			Name: "rebalance", Method: get, Path: "/v1/rebalance",
 			Capability: CapReadJob, Scope: ScopeFilter, Where: AtLeader, Concurrency: 2, AnyNamespace: true,
 			Query: []string{"job"}, Response: reflect.TypeFor[state.RebalancePlan](),
-			Doc: "list the allocations that would be better placed on another node; stopping one moves it",
+			Doc: "list the allocations that would be better placed on another node",
 		},
 	}
 }
@@ -80,7 +80,7 @@ func (c *Client) Room(ctx context.Context, req *state.RoomAsk) (*state.Room, err
 }
 
 // PlanRebalance lists the allocations that would be better placed on another node. If jobID is not empty, it considers
-// only that job. StopAllocation moves an allocation.
+// only that job. Rebalance moves them.
 func (c *Client) PlanRebalance(ctx context.Context, jobID string, q QueryOptions) (*state.RebalancePlan, error) {
 	query := url.Values{}
 	if jobID != "" {

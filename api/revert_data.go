@@ -55,12 +55,14 @@ func revertDataRoutes() []Route {
 		{
 			Name: "job.revert.data", Method: put, Path: "/v1/revert-data/job/{id}",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"fail_fast"},
 			Request: request, Response: response,
 			Doc: "revert a job and restore its pool volumes; also requires volume:write",
 		},
 		{
 			Name: "stack.revert.data", Method: put, Path: "/v1/revert-data/stack/{id}",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"fail_fast"},
 			Request: request, Response: response,
 			Doc: "revert a stack and restore its pool volumes; also requires volume:write",
 		},

@@ -190,6 +190,7 @@ func Routes() []Route {
 		nodeRoutes(),
 		nodeMetadataRoutes(),
 		nodePoolRoutes(),
+		restartRoutes(),
 		imageRoutes(),
 		imageUpdateRoutes(),
 		registryRoutes(),

@@ -155,6 +155,7 @@ func stackRoutes() []Route {
 		{
 			Name: "stack.revert", Method: put, Path: "/v1/stack/{id}/revert",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
+			Query:   []string{"fail_fast"},
 			Request: reflect.TypeFor[StackRevertRequest](), Response: reflect.TypeFor[ApplyResponse](),
 			Doc: "revert all jobs of a stack to an earlier version of the stack",
 		},

@@ -41,7 +41,7 @@ const (
 func admissions() map[admission]string {
 	return map[admission]string{
 		admitJobs: `job.register job.start job.scale job.revert job.dispatch job.periodic.force job.apply stack.revert
-			job.exec.start job.pull job.update job.env.set job.setting job.revert.data stack.revert.data`,
+			job.exec.start job.pull job.update job.env.set job.setting job.revert.data stack.revert.data job.restart`,
 		admitVolumes: `volume.create volume.move volume.update volume.convert volume.assign volume.adopt
 			csi.volume.create csi.volume.register backup.restore`,
 		admitSnapshots: `volume.snapshot.create volume.restore volume.import`,
@@ -52,7 +52,7 @@ func admissions() map[admission]string {
 			deployment.promote deployment.fail deployment.pause deployment.health job.exec.stop
 			alloc.stop alloc.restart alloc.signal alloc.fs.unpack certificate.renew variable.delete variable.compare
 			volume.delete volume.failover volume.share volume.allow-empty volume.snapshot.delete backup.restore.cancel
-			volume.restore.cancel
+			volume.restore.cancel rebalance.start restart.cancel restart.resume
 			csi.volume.deregister csi.volume.delete csi.volume.detach csi.snapshot.create csi.snapshot.delete
 			room search.prefix search.fuzzy login ui.logout acl.token.renew acl.token.link acl.token.exchange
 			sso.begin sso.finish sso.pipeline stack.sync stack.pause stack.resume stack.webhook`,

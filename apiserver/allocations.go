@@ -55,7 +55,7 @@ func stopAlloc(c *call) (*api.WriteResponse, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	if err := c.checkStopKeepsData(); err != nil {
+	if err := c.checkStopKeepsData(c.id()); err != nil {
 		return nil, err
 	}
 	return c.commit(state.StopAlloc{RequestID: c.requestID, AllocID: c.id(), Time: c.s.b.Now(),

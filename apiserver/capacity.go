@@ -29,11 +29,15 @@ func planRebalance(c *call) (*state.RebalancePlan, error) {
 	if err != nil {
 		return nil, err
 	}
+	return c.planRebalance(snap, c.query.Get("job"))
+}
+
+// planRebalance plans for the job with an ID, or for all jobs, where the caller has the route's capability.
+func (c *call) planRebalance(snap *state.Snapshot, id string) (*state.RebalancePlan, error) {
 	if c.s.b.Decider.PlanRebalance == nil {
 		return nil, api.NewError(api.CodeNotFound, "", "this server does not rebalance allocations")
 	}
 	c.index = snap.Index()
-	id := c.query.Get("job")
 	selected := func(j *state.Job) bool {
 		inNamespace := c.opts.namespace == api.AllNamespaces || c.opts.namespace == j.Namespace
 		return inNamespace && c.canSee(j.Namespace) && (id == "" || id == j.ID)

@@ -49,7 +49,7 @@ func deploymentView(snap *state.Snapshot, d *state.Deployment) api.DeploymentVie
 			PlacedAllocs: n.Placed, HealthyAllocs: n.Healthy, UnhealthyAllocs: n.Unhealthy,
 		}
 		if d.Rollout.Status == state.RolloutRunning && !r.Ready && r.Since > 0 && out.ProgressDeadline > 0 {
-			out.RequireProgressBy = snap.Date(r.Since + out.ProgressDeadline)
+			out.RequireProgressBy = snap.Date(snap.ProgressDue(j, g, r.Since))
 		}
 		v.TaskGroups[g.Name] = out
 	}
@@ -157,7 +157,15 @@ func readJobVerdict(c *call, snap *state.Snapshot) (*state.Verdict, error) {
 	if err != nil {
 		return nil, err
 	}
-	return new(verdict.Of(snap, j, c.clusterNow(snap), c.s.b.Decider.Explain, q)), nil
+	now := c.clusterNow(snap)
+	v := verdict.Of(snap, j, now, c.s.b.Decider.Explain, q)
+
+	// Only the scheduler knows whether the nodes of the retained allocations still suit the job.
+	retains := v.Code == state.VerdictSucceeded && v.Total.Retained > 0 && q.Goal.FollowsChange()
+	if retains && c.s.b.Decider.Plan(snap, specOf(j), now).Changes() {
+		v.Code = state.VerdictInProgress
+	}
+	return &v, nil
 }
 
 // updateDeployment proposes a user's command for the deployment in the path. bodyID is the optional ID in the request

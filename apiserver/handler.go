@@ -43,6 +43,7 @@ func routes() ([]route, error) {
 		certificateHandlers(),
 		nodeHandlers(),
 		nodePoolHandlers(),
+		restartHandlers(),
 		alertHandlers(),
 		backupHandlers(),
 		backupRestoreHandlers(),
@@ -141,7 +142,15 @@ func read[T any](fn func(c *call, snap *state.Snapshot) (T, error), watch func(c
 // respond returns a handler that sends the result of fn as JSON.
 func respond[T any](fn func(c *call) (T, error)) handler {
 	return func(c *call) error {
+		failsFast, err := c.asksToFailFast()
+		if err != nil {
+			return err
+		}
+
 		v, err := fn(c)
+		if err == nil && failsFast {
+			err = c.failFast(v)
+		}
 		if err != nil {
 			return err
 		}

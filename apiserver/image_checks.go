@@ -222,7 +222,11 @@ func (s *Server) updateAutomatically(
 	}
 
 	cmd := s.imageUpdate(snap, old, pins)
-	if err := s.describeOwn(ctx, snap, cmd.Jobs[0].Job); err != nil {
+	next := cmd.Jobs[0].Job
+	if err := s.ownResolver(ctx, snap).CheckNotOlder(ctx, &s.platforms, time.Now(), old, next); err != nil {
+		return err
+	}
+	if err := s.describeOwn(ctx, snap, next); err != nil {
 		return err
 	}
 

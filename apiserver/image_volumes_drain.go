@@ -46,9 +46,9 @@ func (c *call) checkDrainKeepsData(spec *api.DrainSpec) error {
 }
 
 // checkStopKeepsData refuses to replace an allocation whose VOLUME has no volume yet. Only a new version gets one.
-func (c *call) checkStopKeepsData() error {
+func (c *call) checkStopKeepsData(allocID string) error {
 	snap := c.s.b.State.Snapshot()
-	a := snap.Alloc(c.id())
+	a := snap.Alloc(allocID)
 	if a == nil || !answersNow(snap.Node(a.NodeID)) {
 		return nil
 	}

@@ -24,7 +24,7 @@ const (
 
 // extraWriteTime returns what a write gets in addition to LeaderWait, because its purpose is to ask registries.
 func (c *call) extraWriteTime() time.Duration {
-	if c.rt.Name == "job.pull" {
+	if c.rt.Name == "job.pull" || c.rt.Name == "job.restart" {
 		return newestTimeout
 	}
 	return 0

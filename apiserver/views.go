@@ -38,6 +38,9 @@ func Summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
 		g := groups[a.TaskGroup] // allocations of removed task groups count too
 		countStatus(&g, snap.ClientStatus(a))
+		if a.RanOutOfTime() {
+			g.OutOfTime++
+		}
 		if a.DesiredStatus == state.DesiredRun {
 			g.Restarts += a.TaskStates.Restarts()
 		}

@@ -13,7 +13,7 @@ import (
 // that is the current version. Version is that of the stored version with the same groups, or else the next one.
 //
 // If the job's last deployment did not succeed, each group starts with the version with which it last served, and not
-// with the newest one.
+// with the newest one, unless snaprestore.Conflicts forbids that.
 func SpecToStart(snap *state.Snapshot, j *state.Job) (spec *state.Job, warning string) {
 	if !j.Stop || j.Purge || !isUnproven(j.Rollout) {
 		return nil, ""
@@ -21,6 +21,14 @@ func SpecToStart(snap *state.Snapshot, j *state.Job) (spec *state.Job, warning s
 
 	base := baseVersion(snap, j)
 	if base == nil {
+		return nil, ""
+	}
+
+	// The current version has the data of a group that it has renamed, or must finish the migration that it began.
+	needsCurrent := func(g state.TaskGroup) bool {
+		return (j.Group(g.Name) == nil || j.Rollout.AwaitsBefore()) && cannotReturn(snap, j, g.Name)
+	}
+	if slices.ContainsFunc(base.TaskGroups, needsCurrent) {
 		return nil, ""
 	}
 
@@ -91,55 +99,18 @@ func groupNames(base, j *state.Job) (names []string) {
 
 // versionOf returns the version with which a group starts, or nil if it has never served.
 func versionOf(snap *state.Snapshot, j *state.Job, group string) *state.Job {
-	older, g := snap.FallbackVersion(j, group), j.Group(group)
-	if g == nil || j.Rollout.AwaitsBefore() || j.Rollout.Groups[group].Canarying() {
-		return older
-	}
-
-	// The current version may have changed the group's data.
-	forbidsFallback := g.Update.NoFallback || g.Pod != nil || g.MayComplete() || snaprestore.Irreversible(j, g)
-	if g.Update.FallBackTogether && !hasImageVolumes(lastAlloc(snap, j, group)) {
-		forbidsFallback = false
-	}
-	if !g.RollsOut() || (older != nil && forbidsFallback && !ranLast(snap, j, older, group)) {
+	g := j.Group(group)
+	replacesAll := g != nil && !g.RollsOut() && !j.Rollout.AwaitsBefore()
+	if replacesAll || cannotReturn(snap, j, group) {
 		return j
 	}
-	return older
+	return snap.FallbackVersion(j, group)
 }
 
-// hasImageVolumes reports whether an allocation, which may be nil, has data in the volumes of its images.
-func hasImageVolumes(a *state.Alloc) bool {
-	if a == nil {
-		return false
-	}
-
-	for _, t := range a.TaskStates.Map() {
-		if t.ImageVolumes == state.ImageVolumesKept {
-			return true
-		}
-	}
-	return false
-}
-
-// lastAlloc returns the newest allocation of a group, or nil.
-func lastAlloc(snap *state.Snapshot, j *state.Job, group string) (last *state.Alloc) {
-	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-		if a.TaskGroup == group && (last == nil || a.CreateIndex > last.CreateIndex) {
-			last = a
-		}
-	}
-	return last
-}
-
-// ranLast reports whether the newest allocation of a group is known to have run version v.
-func ranLast(snap *state.Snapshot, j, v *state.Job, group string) bool {
-	last := lastAlloc(snap, j, group)
-	if last == nil {
-		return false
-	}
-
-	ran := snap.JobVersion(j.Namespace, j.ID, last.JobVersion)
-	return ran != nil && state.SameWork(ran, v, group)
+// cannotReturn reports whether a group must not start as it last served. It starts with one version in all slots.
+func cannotReturn(snap *state.Snapshot, j *state.Job, group string) bool {
+	older := snap.FallbackVersion(j, group)
+	return older != nil && len(snaprestore.Conflicts(snap, j, older, group)) > 0
 }
 
 // isSame reports whether a group runs the same tasks on the same nodes in two versions.

@@ -11,9 +11,10 @@ import (
 
 // history is a cluster with one job, shop.
 type history struct {
-	t     *testing.T
-	store *state.Store
-	index uint64
+	sticky bool
+	t      *testing.T
+	store  *state.Store
+	index  uint64
 
 	update state.UpdateStrategy
 	count  int
@@ -57,7 +58,7 @@ func (h *history) run(groups ...string) {
 		}
 		j.TaskGroups = append(j.TaskGroups, state.TaskGroup{
 			Name: name, Count: h.count, Update: h.update, RestartPolicy: restart, Tasks: []state.Task{task},
-			EphemeralDisk: state.EphemeralDisk{SizeMB: 100},
+			EphemeralDisk: state.EphemeralDisk{SizeMB: 100, Sticky: h.sticky},
 		})
 	}
 	h.apply(state.RegisterJob{Job: j})
@@ -176,5 +177,15 @@ func TestJobThatNeverServedStartsAsRegistered(t *testing.T) {
 	h.run("web=2")
 	if got := h.starts(); got != "current" {
 		t.Errorf("got %q, want the current version", got)
+	}
+}
+
+func TestStartKeepsTheVersionThatMayHaveChangedTheData(t *testing.T) {
+	h := newHistory(t)
+	h.sticky = true
+	h.deploy("db=v1")
+	h.run("db=v2")
+	if got := h.starts(); got != "current" {
+		t.Errorf("got %s, want the current version", got)
 	}
 }

@@ -107,9 +107,9 @@ type Client struct {
 	NodePool       string
 	Meta           map[string]string
 	Reserved       Reserved
-	MinDynamicPort int // inclusive
-	MaxDynamicPort int // inclusive
-	MaxKillTimeout time.Duration
+	MinDynamicPort int           // inclusive
+	MaxDynamicPort int           // inclusive
+	MaxKillTimeout time.Duration // 0 for no limit
 	Devices        []Device
 	HostVolumes    map[string]state.HostVolume // directories that jobs may mount
 	HostNetworks   map[string]HostNetwork      // networks on which ports may be published
@@ -214,7 +214,7 @@ func Default() Config {
 			Snapshots: Snapshots{Interval: time.Hour, Retain: 24},
 		},
 		Client: Client{
-			NodePool: "default", MinDynamicPort: 20000, MaxDynamicPort: 32000, MaxKillTimeout: 30 * time.Second,
+			NodePool: "default", MinDynamicPort: 20000, MaxDynamicPort: 32000,
 			DetectDevices: true,
 			GCInterval:    time.Minute, GCDiskPercent: 80, GCMaxAllocs: 50,
 			StoragePool: StoragePool{ReplicationRate: 100},

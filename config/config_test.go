@@ -164,7 +164,7 @@ func wantFullConfig() Config {
 		Meta:     map[string]string{"rack": "r1", "cores": "8"},
 		Reserved: Reserved{CPU: 500, Cores: "0-1", MemoryMB: 512, DiskMB: 1024, Ports: []int{22, 80, 8000, 8001, 8002}},
 
-		MinDynamicPort: 21000, MaxDynamicPort: 22000, MaxKillTimeout: 30 * time.Second,
+		MinDynamicPort: 21000, MaxDynamicPort: 22000,
 		Devices: []Device{
 			{Name: "acme/card/x", Shared: true, Paths: []string{"/dev/acme"},
 				Attributes: map[string]string{"memory": "40 GiB"}, Instances: []DeviceInstance{{ID: "a"}, {ID: "b"}}},

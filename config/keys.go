@@ -234,7 +234,7 @@ func clientKeys() []Key {
 			func(c *Config) any { return &c.Client.MaxDynamicPort }},
 		{"client.detect_devices", "", "", "offer detected devices such as GPUs, in addition to those in device blocks",
 			func(c *Config) any { return &c.Client.DetectDevices }},
-		{"client.max_kill_timeout", "", "", "upper limit for kill_timeout",
+		{"client.max_kill_timeout", "", "", "upper limit for kill_timeout; none by default",
 			func(c *Config) any { return &c.Client.MaxKillTimeout }},
 		{"client.disable_remote_exec", "", "", "refuse `drover exec` and actions in this node's tasks (default false)",
 			func(c *Config) any { return &c.Client.DisableRemoteExec }},

@@ -334,7 +334,9 @@ func (v *validator) client() {
 	v.between("client.reserved.cpu", c.Reserved.CPU, 0, 1<<30)
 	v.between("client.reserved.memory", c.Reserved.MemoryMB, 0, 1<<30)
 	v.between("client.reserved.disk", c.Reserved.DiskMB, 0, 1<<30)
-	v.atLeast("client.max_kill_timeout", c.MaxKillTimeout, time.Second)
+	if c.MaxKillTimeout != 0 {
+		v.atLeast("client.max_kill_timeout", c.MaxKillTimeout, time.Second)
+	}
 	v.atLeast("client.gc_interval", c.GCInterval, time.Second)
 	v.between("client.gc_disk_usage_threshold", c.GCDiskPercent, 0, 100)
 	v.between("client.gc_max_allocs", c.GCMaxAllocs, 1, 100_000)

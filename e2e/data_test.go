@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,7 +16,7 @@ import (
 func TestRevertData(t *testing.T) {
 	t.Parallel()
 	n := newDataCluster(t, 1, 0).notes("notes")
-	n.create(t, "--revert-data", "--env", "STOP_SECONDS=1")
+	n.create(t, "--env", "STOP_SECONDS=1")
 
 	runSteps(t, []step{
 		{"a crash after the migration loses no write", n.crashAfterMigration},
@@ -100,13 +99,9 @@ func (n notesApp) crashAfterReady(t *testing.T) {
 		`min_healthy_time = "1s"`, `min_healthy_time = "2m"`, 1)
 	n.run(t, "job", "run", "--detach", jobFile(t, file))
 	n.write(t, "text", "crash")
-	n.await(t, "the job is rolled back", func(ctx context.Context) error {
-		allocs, err := allocations(ctx, n.via, n.job)
-		isRollback := func(a api.AllocListItem) bool { return a.JobVersion == 2 }
-		if err == nil && !slices.ContainsFunc(allocs, isRollback) { // a restore would precede that allocation
-			err = errors.New("the rollback has no allocation")
-		}
-		return err
+	n.await(t, "the new version stays", func(ctx context.Context) error {
+		_, _ = n.via.Drover(ctx, "deployment", "fail", n.job) // it may have failed already
+		return prints(n.via, "failed", "deployment", "status", n.job)(ctx)
 	})
 
 	n.wantSnapshots(t, n.volume, "before-restore-", 0)
@@ -158,22 +153,22 @@ volumes:
 
 // composeDayTwo gives the volume of a project a capacity, and then changes its settings.
 func (n notesApp) composeDayTwo(t *testing.T) {
-	const pooled, reverts = "x-drover: {capacity: 32MiB}", "revert_data: true"
+	const pooled = "x-drover: {capacity: 32MiB}"
 	apply := func(env, service, volume string) []string {
 		return applyArgs(t, fmt.Sprintf(siteProject, env, service, volume))
 	}
 	n.run(t, apply("", "", "")...)
 	n.write(t, "body", "first")
 
-	n.run(t, apply("", reverts, pooled)...)
+	n.run(t, apply("", "", pooled)...)
 	wantNotes(t, "the converted volume", n.read(t, "body"), "first")
 
-	n.fails(t, apply("SCHEMA: 2, CRASH: start", reverts, pooled)...)
+	n.fails(t, apply("SCHEMA: 2, CRASH: start", "", pooled)...)
 	n.await(t, "the old version is back", n.via.Deployed(n.job))
 	wantNotes(t, "the restored volume", n.read(t, "body"), "first")
 
 	_, allocs, _ := strings.Cut(strings.TrimPrefix(n.identity(t, n.job), "version "), " ")
-	n.run(t, apply("", reverts, "x-drover: {capacity: 64MiB}")...)
+	n.run(t, apply("", "", "x-drover: {capacity: 64MiB}")...)
 	n.await(t, "the volume grows", prints(n.via, "64", "volume", "status", n.volume, "-t", "{{.Pool.CapacityMB}}"))
 	wantOutput(t, n.identity(t, n.job), allocs)
 

@@ -11,7 +11,7 @@ job "batch" {
 
   group "count" {
     count            = 2
-    max_run_duration = "10m" # an allocation that runs longer is stopped and not retried
+    max_run_duration = "10m" # an allocation that runs longer fails and is not retried
 
     restart {
       attempts = 2

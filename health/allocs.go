@@ -107,7 +107,7 @@ func (c *classifier) starting(a *state.Alloc) bool {
 		restarting = restarting || t.Restarting || h.Signaled
 	}
 	if restarting {
-		return c.within(max(since, a.ClientModifyTime), c.stopTime(a)+stopGrace+startup)
+		return c.within(max(since, a.ClientModifyTime), c.snap.StopTime(a)+stopGrace+startup)
 	}
 	return c.within(since, grace)
 }
@@ -182,19 +182,5 @@ func (c *classifier) cannotStop(a *state.Alloc) bool {
 	if since == 0 { // before feature level 4, only the node's last report is available
 		since = max(a.CreateTime, a.ClientModifyTime)
 	}
-	return !c.within(since, stopGrace) && !c.within(since, c.stopTime(a)+stopGrace)
-}
-
-// stopTime returns the longest time that the job allows for stopping an allocation's tasks.
-func (c *classifier) stopTime(a *state.Alloc) time.Duration {
-	g := c.snap.JobGroupOf(a).Group
-	if g == nil {
-		return 0
-	}
-
-	total := g.ShutdownDelay
-	for i := range g.Tasks {
-		total += g.Tasks[i].ShutdownDelay + g.Tasks[i].KillTimeout
-	}
-	return total
+	return !c.within(since, stopGrace) && !c.within(since, c.snap.StopTime(a)+stopGrace)
 }

@@ -348,7 +348,6 @@ func (o *overview) checkRollout(j *state.Job) {
 		p.Cause = o.rolloutCause(j)
 		advise("Compare the versions", "job history --diff")
 		o.explainBefore(j, &p)
-		suggestDataRevert(j, &p)
 	case state.JobIsPaused:
 		p.Kind = state.ProblemRollout
 		p.What = fmt.Sprintf("deployment of version %d is paused", j.Version)

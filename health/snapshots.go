@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
@@ -30,15 +29,5 @@ func (o *overview) checkSnapshots(j *state.Job) {
 			},
 		})
 		return
-	}
-}
-
-// suggestDataRevert adds the way back from a failed version that has run after a snapshot.
-func suggestDataRevert(j *state.Job, p *state.Problem) {
-	usable := func(u state.UpdateSnapshot) bool { return u.Used && u.Taken() }
-	if r := j.Rollout; !r.Fresh && !j.AutoReverted() && slices.ContainsFunc(r.Snapshots, usable) {
-		p.Suggestions = append(p.Suggestions, state.Suggested{
-			Text: "Return to the previous version and its data", Command: jobCommand("revert --data", j),
-		})
 	}
 }

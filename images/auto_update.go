@@ -138,7 +138,7 @@ func unrestorable(snap *state.Snapshot, j *state.Job, tag string) string {
 		for a := range snap.AllocsByJob(j.Namespace, j.ID) {
 			if a.TaskGroup == u.Group.Name && a.IsToRun() && imagevolume.Kept(a) {
 				return fmt.Sprintf("A group with image %s keeps data in a VOLUME of an image, which a rollback cannot "+
-					"restore. Mount a pool volume at that path, and set revert_data.", u.Image)
+					"restore. Mount a pool volume at that path.", u.Image)
 			}
 		}
 	}

@@ -54,6 +54,8 @@ type record struct {
 
 	Rebooted bool `json:",omitempty"` // the run time includes a reboot, which only the wall clock can measure
 
+	Watch writeWatch `json:",omitzero"`
+
 	Checks map[string]checkResult `json:",omitempty"` // by state.GroupCheck.ID
 
 	Volumes *state.VolumeScope `json:",omitempty"` // see Assigned

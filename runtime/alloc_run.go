@@ -23,6 +23,7 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 	if !a.handleReboot(ctx) {
 		return false
 	}
+	a.beginWatch()
 	ports := &portMover{a: a}
 	defer ports.stop()
 	tasks := a.makeTasks(ctx)
@@ -83,8 +84,10 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 		h.checks.sync()
 		a.applyDirectives(tasks, h.passes)
 		h.update()
+		a.watchNetwork()
 		h.checks.startProbes(ctx)
 	}
+	a.watchWrites(ctx)
 	return ctx.Err() == nil && a.recordFinalStatus(ctx)
 }
 
@@ -108,6 +111,7 @@ func (a *alloc) handleReboot(ctx context.Context) bool {
 		if rec.Job.OneOff != nil && rec.startAttempted() && rec.Stop == "" { // it must not run twice
 			rec.Stop = "the node rebooted"
 		}
+		rec.Watch = writeWatch{} // the counters of its network are gone
 		rec.resetOneShotTasks()
 		for name := range rec.Tasks {
 			rec.setTask(name, func(t *taskRecord) { t.resetAfterReboot(rec.task(name)) })
@@ -172,7 +176,7 @@ func (a *alloc) recordFinalStatus(ctx context.Context) bool {
 		case rec.Late != "" && (rec.group().FailOnTimeout || rec.Rebooted):
 			rec.Final, rec.Reason = state.ClientFailed, rec.Late
 		case rec.Late != "":
-			rec.Final, rec.Reason = state.ClientComplete, rec.Late // a retry would time out too
+			rec.Final, rec.Reason = state.ClientComplete, rec.Late // the servers store a failure without a retry
 		}
 	}
 	return a.saveOrKeepInMemory(ctx, change)

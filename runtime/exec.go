@@ -84,6 +84,7 @@ func (r *Runner) Exec(allocID, task string, cmd Command) (func(context.Context, 
 		defer r.commands.release()
 		a.idle.add(1)
 		defer a.idle.add(-1)
+		a.endSilence()
 
 		spec, err := t.commandSpec()
 		if err != nil {

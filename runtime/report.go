@@ -222,6 +222,7 @@ func (a *alloc) taskStates(rec *record) map[string]state.TaskState {
 		}
 		s.Variables = tr.dependencies()
 		s.ImageVolumes = a.imageVolumesOf(rec, name)
+		s.Unacknowledged = rec.Watch.rulesOutWrites(tr)
 		s.RestartCause, s.RestartPending = tr.pendingRestart(a.r.cfg.timerNow(rec))
 		s.Restarting = tr.Restart != ""
 		if tr.Phase == phaseRunning {

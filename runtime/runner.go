@@ -45,6 +45,10 @@ type Config struct {
 	Probe func(StepInput, state.GroupCheck) Probe
 	// Complete adds the results of the steps, such as NetNS, to a task's specification before it starts. It may be nil.
 	Complete func(StepInput, *TaskSpec)
+	// Silent reports whether an allocation has a network of its own, through which it has never sent data. Level
+	// returns the cluster's feature level. Both may be nil. See writeWatch.
+	Silent func(StepInput) bool
+	Level  func() int
 	// Address returns the IP address of an allocation that has its own. It may be nil.
 	Address func(*state.Alloc) string
 
@@ -109,7 +113,7 @@ type Config struct {
 
 	HoldSecrets    bool              // keep secrets directories in memory; requires root
 	HostEnv        map[string]string // environment that tasks outside containers inherit
-	MaxKillTimeout time.Duration     // upper limit for a task's kill_timeout
+	MaxKillTimeout time.Duration     // upper limit for a task's kill_timeout; 0 for none
 	MaxEnded       int               // finished allocations to keep before the oldest are garbage collected
 	ListEvery      time.Duration     // interval for listing the drivers' tasks
 	TrimEvery      time.Duration     // longest interval between log trims
@@ -130,12 +134,11 @@ func DefaultConfig() Config {
 		}
 	}
 	return Config{
-		HostEnv:        env,
-		MaxKillTimeout: 30 * time.Second,
-		MaxEnded:       50,
-		ListEvery:      time.Minute,
-		TrimEvery:      10 * time.Second,
-		Logger:         hclog.NewNullLogger(),
+		HostEnv:   env,
+		MaxEnded:  50,
+		ListEvery: time.Minute,
+		TrimEvery: 10 * time.Second,
+		Logger:    hclog.NewNullLogger(),
 	}
 }
 
@@ -148,9 +151,8 @@ func (c Config) Validate() error {
 	if !filepath.IsAbs(c.Dir) {
 		errs = append(errs, fmt.Errorf("directory %q is not absolute", c.Dir))
 	}
-	if c.MaxKillTimeout <= 0 || c.ListEvery <= 0 || c.TrimEvery <= 0 {
-		errs = append(errs,
-			errors.New("MaxKillTimeout, ListEvery and TrimEvery must be positive; start from DefaultConfig"))
+	if c.ListEvery <= 0 || c.TrimEvery <= 0 {
+		errs = append(errs, errors.New("ListEvery and TrimEvery must be positive; start from DefaultConfig"))
 	}
 	return errors.Join(errs...)
 }
@@ -186,6 +188,9 @@ type Runner struct {
 	diskFreed  atomic.Bool // files were deleted since the last call of Config.Disk.Changed
 
 	shuttingDown atomic.Bool // see Shutdown
+	// graceOver is closed by endGrace once a shutdown has lasted for maxShutdownGrace.
+	graceOver chan struct{}
+	endGrace  func()
 
 	taskAPI   *taskAPIListener // nil without Config.TaskAPI
 	leases    *leaseHolder
@@ -216,6 +221,8 @@ func Open(cfg Config) (*Runner, error) {
 		drivers: map[string]*inventory{}, allocs: map[string]*alloc{}, pulled: map[pullKey]pulledImage{},
 		wakeCh: make(chan struct{}, 1), reports: make(chan struct{}, 1), runStarted: make(chan struct{}, 1),
 	}
+	r.graceOver = make(chan struct{})
+	r.endGrace = sync.OnceFunc(func() { close(r.graceOver) })
 	r.node, r.values = &nodeValues{node: cfg.Node}, cfg.Values
 	if r.values == nil {
 		r.values = r.node

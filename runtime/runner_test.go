@@ -86,7 +86,7 @@ func TestKillTimeout(t *testing.T) {
 	}{
 		{"exits on SIGTERM", conf{"kill_after": "3s"}, 5 * time.Second, 3 * time.Second, 143},
 		{"ignores SIGTERM", conf{"ignore_term": true, "oom": true}, 5 * time.Second, 5 * time.Second, 137},
-		{"timeout above the cap", conf{"ignore_term": true}, 10 * time.Minute, 30 * time.Second, 137},
+		{"long timeout", conf{"ignore_term": true}, 2 * time.Minute, 2 * time.Minute, 137},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withHarness(t, func(t *testing.T, h *harness) {

@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -24,6 +25,9 @@ const shutdownReason = "the node is shutting down"
 const (
 	// maxShutdownDelay limits shutdown_delay during a node shutdown, so that a job cannot block a reboot.
 	maxShutdownDelay = 2 * time.Minute
+	// maxShutdownGrace is when a shutdown kills the tasks that are still within their kill timeouts. That leaves time
+	// to unmount their volumes before systemd gives up, see dist/drover-shutdown.service.
+	maxShutdownGrace = 20 * time.Minute
 	// shutdownSlack is added to the time that the tasks may take, for a slow machine.
 	shutdownSlack = time.Minute
 	// shutdownPoll is how often Shutdown checks whether tasks still run.
@@ -42,6 +46,10 @@ func (r *Runner) Shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, ShutdownTimeout(r.cfg))
 	defer cancel()
 	for {
+		if time.Since(start) >= maxShutdownGrace {
+			r.endGrace()
+		}
+
 		var running []string
 		for _, a := range r.recordedAllocs() {
 			if time.Since(start) >= maxShutdownDelay {
@@ -168,7 +176,7 @@ func (r *record) shutdownTime(maxKillTimeout time.Duration) time.Duration {
 	for _, t := range r.group().Tasks {
 		if phase := r.Tasks[t.Name].Phase; phase == phaseRunning || phase == phaseStarting {
 			delay += min(t.ShutdownDelay, maxShutdownDelay)
-			kill += min(t.KillTimeout, maxKillTimeout) + killGrace
+			kill += min(t.KillTimeout, cmp.Or(maxKillTimeout, maxShutdownGrace)) + killGrace
 		}
 	}
 	return min(delay, maxShutdownDelay) + kill

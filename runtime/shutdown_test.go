@@ -3,6 +3,7 @@ package runtime_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // database returns an allocation with every lifecycle type. Its main task has a shutdown_delay of 3 s and takes 8 s to
@@ -94,7 +96,29 @@ func TestShutdownTimeLimit(t *testing.T) {
 		main.ShutdownDelay, main.KillTimeout = time.Hour, time.Hour
 		h.run(service(main))
 		h.sleep(time.Second)
+		h.shutdown(20 * time.Minute)
+	})
+}
+
+func TestNodeLimitsKillTimeouts(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.configure = func(cfg *runtime.Config) { cfg.MaxKillTimeout = 30 * time.Second }
+		h.kill()
+		h.open()
+
+		main := task("main", conf{"ignore_term": true})
+		main.ShutdownDelay, main.KillTimeout = time.Hour, time.Hour
+		h.run(service(main))
+		h.sleep(time.Second)
 		h.shutdown(2*time.Minute + 30*time.Second)
+
+		events := h.view(allocID).Tasks["main"].Events
+		namesLimit := func(e state.TaskEvent) bool {
+			return e.Cause == cause.NodeKillLimit && strings.Contains(e.Message, "client.max_kill_timeout")
+		}
+		if !slices.ContainsFunc(events, namesLimit) {
+			t.Errorf("no event names the limit: %+v", events)
+		}
 	})
 }
 

@@ -406,6 +406,7 @@ func (t *task) applyRestartPolicy(ctx context.Context, reason string, finish fun
 // stopped for a voluntary restart.
 func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restartReason string) {
 	defer t.markStateKnown()
+	t.a.watchWrites(ctx)
 	if startedAt := time.Unix(0, t.record().State.StartedAt); x.At.Before(startedAt) &&
 		startedAt.Sub(x.At) < maxStartLag {
 		x.At = startedAt

@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -65,6 +66,8 @@ func (t *task) awaitPreStop(ctx context.Context, result <-chan waitResult, hook 
 	case err = <-done:
 	case <-t.lapsed:
 		err = errNoLease
+	case <-t.a.r.graceOver:
+		err = errors.New(shutdownReason)
 	case <-time.After(timeout):
 		if hook.Sleep != timeout {
 			err = fmt.Errorf("not finished within the kill timeout of %s", formatDuration(timeout))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"syscall"
 	"time"
@@ -287,18 +288,19 @@ func (t *task) kill(ctx context.Context, result <-chan waitResult, timeout time.
 	if w, ok := t.signal(ctx, sig, result); ok {
 		return w.exitOrUnknown(), ctx.Err() == nil
 	}
-	if w, ok := awaitExit(ctx, result, timeout); ok {
+	select {
+	case w := <-result:
 		return w.exitOrUnknown(), ctx.Err() == nil
+	case <-time.After(timeout):
+	case <-t.a.r.graceOver:
+	case <-ctx.Done():
 	}
 	if ctx.Err() != nil {
 		return Exit{}, false
 	}
 
 	if timeout > 0 {
-		e := newEvent(state.TaskEventSignaling, "did not exit within %s of %s, so it is killed with SIGKILL",
-			formatDuration(timeout), signalName(sig))
-		e.Signal = int(syscall.SIGKILL)
-		t.a.saveBestEffort(t.change(nil, e))
+		t.a.saveBestEffort(t.change(nil, t.forcedKillEvent(sig, timeout)))
 	}
 	if w, ok := t.signal(ctx, syscall.SIGKILL, result); ok {
 		return w.exitAfterKill(), ctx.Err() == nil
@@ -315,6 +317,26 @@ func (t *task) kill(ctx context.Context, result <-chan waitResult, timeout time.
 	return Exit{Unknown: true, At: time.Now()}, ctx.Err() == nil
 }
 
+// forcedKillEvent says which limit a task has outlasted after the signal sig.
+func (t *task) forcedKillEvent(sig syscall.Signal, timeout time.Duration) state.TaskEvent {
+	e := newEvent(state.TaskEventSignaling, "did not exit within %s of %s, so it is killed with SIGKILL",
+		formatDuration(timeout), signalName(sig))
+	e.Signal = int(syscall.SIGKILL)
+
+	spec := t.a.record().task(t.name)
+	switch _, allowed := t.killSettings(); {
+	case isClosed(t.a.r.graceOver):
+		e.Cause = cause.NodeKillLimit
+		e.Message = fmt.Sprintf("is killed with SIGKILL, because the node has been shutting down for %s",
+			formatDuration(maxShutdownGrace))
+	case spec != nil && allowed < spec.KillTimeout:
+		e.Cause = cause.NodeKillLimit
+		e.Message += fmt.Sprintf("; to give it its kill timeout of %s, remove client.max_kill_timeout from the node",
+			formatDuration(spec.KillTimeout))
+	}
+	return e
+}
+
 // killSettings returns the task's kill signal and timeout. The signal is 0 if the job does not set one.
 func (t *task) killSettings() (syscall.Signal, time.Duration) {
 	spec := t.a.record().task(t.name)
@@ -328,7 +350,7 @@ func (t *task) killSettings() (syscall.Signal, time.Duration) {
 	if spec.KillSignal == "" {
 		sig = 0
 	}
-	return sig, max(0, min(spec.KillTimeout, t.a.r.cfg.MaxKillTimeout))
+	return sig, max(0, min(spec.KillTimeout, cmp.Or(t.a.r.cfg.MaxKillTimeout, spec.KillTimeout)))
 }
 
 // signal sends a signal, retrying as described for retryWhileUnavailable.

@@ -16,7 +16,7 @@
 // previous one's commands. Explain, ExplainAlloc, ExplainNode, DryRun, Warnings, PlanRebalance and Inspector are
 // read-only.
 //
-// [Reconcile] lists its rules and its parts. Below internal, constraint evaluates constraints and affinities, variables
+// [Reconcile] lists its parts. Below internal, constraint evaluates constraints and affinities, variables
 // and garbage are deciders, and histories tests sequences of events. The deciders of volumes are in
 // volumes/pool/poolplan.
 //

@@ -153,7 +153,8 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	for _, r := range g.placed {
 		n := p.capacity.fleet.nodes[r.pos].node
 		c := state.PlannedCopy{
-			Name: out.diff.allocName(gp.TaskGroup, r.index), NodeID: n.ID, NodeName: n.Name, Reason: "new allocation",
+			Name: state.CopyName(out.diff.job.ID, gp.TaskGroup, r.index), NodeID: n.ID, NodeName: n.Name,
+			Reason: "new allocation",
 		}
 		if r.kind == requestMissing {
 			gp.Place++

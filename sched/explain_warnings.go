@@ -41,7 +41,7 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 	return slices.Concat(out, dependencyWarnings(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
 		snap.IngressWarnings(job), snap.UnisolatedGroups(job), poolplan.Warnings(snap, job),
 		unknownTargetWarnings(snap, unknown), unsetVariableWarnings(snap, job), snap.DuplicateMounts(job),
-		platformWarnings(snap, job), revertDataWarnings(snap, job))
+		platformWarnings(snap, job))
 }
 
 // unknownTargetWarnings returns a warning for each affinity or spread target that no node has.

@@ -14,7 +14,7 @@ import (
 type groupSpec struct {
 	job              *state.Job
 	group            *state.TaskGroup
-	asUpdated        *state.TaskGroup // decides the order of an update; see withReadOnlyVolumes
+	asUpdated        *state.TaskGroup // decides the order of an update; see imagevolume.WithReadOnlyVolumes
 	count            int              // the current count, which group.Count is not in every version
 	res              resources        // per allocation; CPU is invalid if cpuPerNode is set
 	cpuPerNode       bool             // CPU is given in cores, so the MHz depend on the node
@@ -49,7 +49,7 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 	a := &groupSpec{
 		job: job, group: g, res: allocResources(&held), cpuPerNode: g.CountsCores(), cores: g.CoreCount(),
 		devices: newDeviceSpecs(g), limits: distinctLimits(job, g), spreads: spreadsOf(job, g),
-		count: job.CountInForce(g), asUpdated: withReadOnlyVolumes(job, g),
+		count: job.CountInForce(g), asUpdated: imagevolume.WithReadOnlyVolumes(job, g),
 	}
 	a.exclusive = a.asUpdated.Alone() || job.Type == state.JobTypeSystem
 	a.orderByImage = g.Update.MaxSurge == nil && imagevolume.PassedOn(job, g)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -28,9 +27,9 @@ func gateBeforeDeploy(d *jobDiff) {
 	w := wait{reason: "waits for the before_deploy command", progress: cmp.Or(d.beforeWait, "it has not succeeded")}
 	needed := neededByBefore(d.job)
 	for _, g := range d.groups {
-		switch name := g.spec.group.Name; {
+		switch name, from := g.spec.group.Name, d.snap.FallbackVersion(d.job, g.spec.group.Name); {
 		case g.retained || slices.Contains(needed, name):
-		case g.older != nil && d.equivalent(g.older, d.job, name):
+		case from != nil && d.equivalent(from, d.job, name):
 			g.waits.add(waitToFinish, wait{})
 		default:
 			g.waits.add(waitToRun, w)
@@ -41,7 +40,7 @@ func gateBeforeDeploy(d *jobDiff) {
 // startsNothingYet reports whether all new groups wait for the command or a snapshot, so that those they replace can
 // keep running.
 func (d *jobDiff) startsNothingYet() bool {
-	isNew := func(group string) bool { return d.byName[group].older == nil }
+	isNew := func(group string) bool { return d.snap.FallbackVersion(d.job, group) == nil }
 	r := d.job.Rollout
 	return r.AwaitsSnapshots() || (r.AwaitsBefore() && !slices.ContainsFunc(neededByBefore(d.job), isNew))
 }
@@ -73,7 +72,7 @@ func (d *jobDiff) beforeObstacle() string {
 
 	if due := d.snap.DueSnapshots(d.job); len(due) > 0 {
 		d.retryAlways = true // the writers of the volume may belong to other jobs
-		return snapshotWait(due[0]).reason
+		return d.snapshotWait(due[0]).reason
 	}
 	if a := d.snap.RunningBefore(d.job); a != nil {
 		await(a.JobID)
@@ -129,13 +128,13 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 	a := status.OneOffAlloc(d.snap, run)
 	due, late := d.commandDue(run, a), fmt.Sprintf("timed out after %s", run.TaskGroups[0].MaxRunDuration)
 	switch {
-	case a != nil && succeeded(a, run.OneOff.Task):
+	case a != nil && status.CommandSucceeded(a, run.OneOff.Task):
 		return true, ""
 	case run.Stop:
 		return false, "was stopped"
 	case a == nil && run.Blocked != nil:
 		late = "cannot be placed: " + run.Blocked.Reason
-		if own.Update.FailFast {
+		if d.job.FailsFast(own) {
 			due = min(due, run.Blocked.Since+int64(beforePlacementGrace))
 		}
 	case a == nil: // it has not been planned yet
@@ -144,11 +143,11 @@ func (d *jobDiff) beforeResult(run *state.Job) (done bool, failure string) {
 	case a.TerminalDesired():
 		return false, "was stopped: " + a.DesiredDescription
 	case a.TerminalClient() && d.now < due: // later, the node has ended it for its timeout
-		return false, "failed: " + describeCommandFailure(run, a)
+		return false, "failed: " + status.DescribeCommandFailure(run, a)
 	case a.ClientStatus == state.ClientPending:
 		task := a.TaskStates.Map()[run.OneOff.Task]
 		late += " without starting" + lastMessage(task)
-		if faults := failfast.OfTask(run.OneOff.Task, task, true); own.Update.FailFast && len(faults) > 0 {
+		if faults := failfast.OfTask(run.OneOff.Task, task, true); d.job.FailsFast(own) && len(faults) > 0 {
 			due, late = min(due, a.ClientModifyTime+int64(faults[0].After)), "failed: "+faults[0].Reason
 		}
 	}
@@ -164,41 +163,6 @@ func lastMessage(t state.TaskState) string {
 		return ""
 	}
 	return ": " + t.Events[len(t.Events)-1].Message
-}
-
-// succeeded reports whether a task has run to its end. One that is interrupted may also exit with 0.
-func succeeded(a *state.Alloc, task string) bool {
-	if a.ClientStatus != state.ClientComplete {
-		return false
-	}
-
-	for _, e := range a.TaskStates.Map()[task].Events {
-		switch e.Type {
-		case state.TaskEventKilling, state.TaskEventLeaseLapsed, state.TaskEventNodeShutdown, state.TaskEventTimedOut:
-			return false
-		case state.TaskEventTerminated:
-			return e.ExitCode == 0 && e.Signal == 0 && !e.Unknown
-		}
-	}
-	return false
-}
-
-func describeCommandFailure(run *state.Job, a *state.Alloc) string {
-	if a.ClientStatus == state.ClientComplete {
-		return "it was interrupted"
-	}
-
-	text := cmp.Or(a.ClientDescription, "its allocation failed")
-	for _, e := range a.TaskStates.Map()[run.OneOff.Task].Events {
-		if e.Type == state.TaskEventTerminated && e.ExitCode != 0 && e.Signal == 0 && !e.OOM && !e.Unknown {
-			text = fmt.Sprintf("exit code %d", e.ExitCode)
-		}
-	}
-	if names := run.OneOff.ReadOnly; len(names) > 0 {
-		text += fmt.Sprintf(" (volume %s allows only one writer, so it is read-only unless the job is stopped first)",
-			strings.Join(names, ", "))
-	}
-	return text
 }
 
 // settleOneOff reports whether the slot belongs to a one-off job and has had its only allocation.

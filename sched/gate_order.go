@@ -77,7 +77,7 @@ func (g *groupDiff) orderReason(d *jobDiff, r *request, starting int) string {
 
 	previous := &g.slots[r.index-1]
 	reason := fmt.Sprintf("waits for %s to be healthy before it starts index %d",
-		d.allocName(g.spec.group.Name, previous.index), r.index)
+		state.CopyName(d.job.ID, g.spec.group.Name, previous.index), r.index)
 	if starting == previous.index {
 		return reason
 	}

@@ -73,7 +73,7 @@ func gatePreparation(p *pass, out *outcome, g *groupOutcome) {
 // loadPreparations reads the group's preparations.
 func (g *groupDiff) loadPreparations(d *jobDiff) {
 	for _, row := range d.preparations {
-		inUse := row.JobVersion == g.spec.job.Version || (g.fallback != nil && row.JobVersion == g.fallback.job.Version)
+		inUse := row.JobVersion == g.spec.job.Version || row.JobVersion == cmp.Or(g.olderSpec(), g.spec).job.Version
 		if row.TaskGroup != g.spec.group.Name || !inUse {
 			continue
 		}
@@ -87,7 +87,7 @@ func (g *groupDiff) loadPreparations(d *jobDiff) {
 // restartsPrevious reports whether an empty slot gets the previous version again.
 func (g *groupDiff) restartsPrevious(d *jobDiff, s *slot) bool {
 	a := cmp.Or(s.overdue, s.incumbent())
-	if g.previous == nil || a == nil || d.snap.Exited(a) {
+	if g.previous == nil || a == nil || d.snap.Exited(a) || g.conflict(d, s.index, g.previous) != nil {
 		return false
 	}
 	return d.runsVersion(a, g.previous.job) && g.knownUnstartable(d, s, g.previous)
@@ -326,9 +326,8 @@ func (g *groupDiff) knownUnstartable(d *jobDiff, s *slot, fallback *groupSpec) b
 
 // preparationFailure returns why a deployment fails before its progress deadline for lack of a preparation, or "".
 func (g *groupDiff) preparationFailure(d *jobDiff) string {
-	awaitsDeadline := g.spec.group.Update.ProgressDeadline > 0 || g.spec.group.Pod != nil
 	row := g.unprepared(d)
-	if row == nil || !row.Status.Failed || (awaitsDeadline && !g.failsFast(d)) {
+	if row == nil || !row.Status.Failed || !d.job.FailsAtPreparation(g.spec.group) {
 		return ""
 	}
 	return status.DescribePreparation(d.snap, row)

@@ -94,7 +94,7 @@ func (d *jobDiff) revertData() (deferred bool) {
 	return true
 }
 
-// explainUnrestored adds to the failure of a deployment why update.revert_data does not undo it.
+// explainUnrestored adds to the failure of a deployment why its data is not restored.
 func (d *jobDiff) explainUnrestored() {
 	fails := d.rollout != nil && d.rollout.Rollout.Failed() && !d.job.Rollout.Failed()
 	if !fails {

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
-	"github.com/drover-io/drover/volumes/snaprestore"
+	"github.com/drover-io/drover/status"
 )
 
 // A user's new version migrates a database, and may have to be rolled back with its data. The version runs nowhere
@@ -26,7 +26,7 @@ func gateSnapshots(d *jobDiff) {
 		return
 	}
 
-	w := snapshotWait(r.Snapshots[slices.IndexFunc(r.Snapshots, state.UpdateSnapshot.Awaited)])
+	w := d.snapshotWait(r.Snapshots[slices.IndexFunc(r.Snapshots, state.UpdateSnapshot.Awaited)])
 	for _, g := range d.groups {
 		if slices.Contains(r.SnapshotGroups, g.spec.group.Name) {
 			g.waits.add(waitToRun, w)
@@ -47,7 +47,7 @@ func gateSnapshotRequests(_ *pass, out *outcome, g *groupOutcome) {
 			return false
 		}
 		d.retryAlways = true // the writers of the volume may belong to other jobs
-		g.waits.delay(waitForAlloc, snapshotWait(*u).String(), r)
+		g.waits.delay(waitForAlloc, d.snapshotWait(*u).String(), r)
 		return true
 	}
 	g.requests = slices.DeleteFunc(g.requests, delay)
@@ -74,9 +74,8 @@ func (g *groupOutcome) wasStoppedFor(d *jobDiff, r request, u *state.UpdateSnaps
 	return len(s.live) == 0 && last != nil && last.TerminalDesired()
 }
 
-func snapshotWait(u state.UpdateSnapshot) wait {
-	_, name := state.SplitVolumeKey(u.Volume)
-	return wait{reason: fmt.Sprintf("waits for a snapshot of volume %q", name), progress: u.Error}
+func (d *jobDiff) snapshotWait(u state.UpdateSnapshot) wait {
+	return wait{reason: status.DescribeSnapshotWait(d.snap, d.job, u), progress: u.Error}
 }
 
 // failAtSnapshot fails a deployment whose snapshot has been failing for too long, and reports whether it did.
@@ -148,7 +147,7 @@ func (d *jobDiff) snapshotsAreOpen() bool {
 // snapshotPatience returns how long a deployment waits for a snapshot that fails.
 func snapshotPatience(snap *state.Snapshot, j *state.Job) (limit time.Duration) {
 	for _, g := range j.TaskGroups {
-		if len(snap.SnapshotKeys(j, &g)) > 0 && !g.Update.FailFast {
+		if len(snap.SnapshotKeys(j, &g)) > 0 && !g.Update.FailFast && !j.FailFastRequested {
 			limit = max(limit, g.Update.ProgressDeadline)
 		}
 	}
@@ -174,39 +173,4 @@ func describeSnapshots(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) s
 		return ""
 	}
 	return fmt.Sprintf("Starts with a snapshot of %s. ", strings.Join(slices.Compact(names), ", "))
-}
-
-// revertDataWarnings returns a warning for each group whose revert_data can never restore anything.
-func revertDataWarnings(snap *state.Snapshot, j *state.Job) (out []string) {
-	for i := range j.TaskGroups {
-		g := &j.TaskGroups[i]
-		if !g.Update.RevertData {
-			continue
-		}
-
-		byDefault := snap.Level() >= feature.DefaultSnapshots
-		writesSaved := func(r state.VolumeRequest) bool {
-			isListed := func(name string) bool { return slices.Contains(g.Update.SnapshotVolumes(), name) }
-			return !r.ReadOnly && (byDefault || slices.ContainsFunc(append(r.Names(g.Count), r.Source), isListed))
-		}
-		if name := snaprestore.Unsaved(snap, j, g); name != "" && byDefault {
-			out = append(out, fmt.Sprintf("group %q: revert_data does not restore volume %q, which is not a pool "+
-				"volume or has its update snapshots turned off", g.Name, name))
-		}
-
-		var reason string
-		switch before, _ := j.BeforeTask(); {
-		case !slices.ContainsFunc(j.VolumeRequests(g), writesSaved):
-			reason = "the group writes to none of the volumes in update.snapshot"
-		case g.Update.Canary > 0:
-			reason = "the old version keeps writing while canaries run"
-		case before != nil && !slices.Contains(neededByBefore(j), g.Name):
-			reason = "the old version keeps writing while the before_deploy command runs, unless the job is stopped"
-		default:
-			continue
-		}
-		out = append(out, fmt.Sprintf("group %q: revert_data has no effect, because %s; after a failure, use `drover "+
-			"job revert --data`", g.Name, reason))
-	}
-	return out
 }

@@ -171,7 +171,10 @@ func TestHaltedVolumeFailsItsDeployment(t *testing.T) {
 		Reports: []state.PoolReport{{Key: v.Key(), ID: v.Pool.ID, Status: status}}})
 	w.converge()
 
-	if r := w.db().Rollout; !r.Failed() || !strings.Contains(r.Description, "cannot hold more changes") {
+	// Its task has not started, so the restore that ends the halt follows at once.
+	j := w.db()
+	r := w.snap().JobVersion(j.Namespace, j.ID, 1).Rollout
+	if !r.Failed() || !strings.Contains(r.Description, "cannot hold more changes") || !j.AutoReverted() {
 		t.Errorf("the rollout is %+v", r)
 	}
 }

@@ -351,12 +351,4 @@ func TestSnapshotSettingsAreChecked(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-
-	w.edit = func(_ *state.Job, g *state.TaskGroup) {
-		g.Update.RevertData, g.Tasks[0].VolumeMounts, g.Volumes = true, nil, nil
-	}
-	got := Warnings(w.snap(), w.release("v2"))
-	if len(got) != 1 || !strings.Contains(got[0], "revert_data has no effect") {
-		t.Errorf("the warnings are %q", got)
-	}
 }

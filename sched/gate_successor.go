@@ -44,17 +44,24 @@ func gateSuccessor(p *pass, out *outcome) {
 func (g *groupDiff) neededAllocs(d *jobDiff) map[*state.Alloc]string {
 	kept := map[*state.Alloc]string{}
 	var slotless []*state.Alloc
+	canaries := map[int]*state.Alloc{} // the best of each slot
 	for _, s := range d.stops {
 		a := s.alloc
 		if a.TaskGroup != g.spec.group.Name || !g.mayOutlastStop(d, s) {
 			continue
 		}
 
-		if own := g.slotOf(a); own == nil {
+		switch own := g.slotOf(a); {
+		case own == nil:
 			slotless = append(slotless, a)
-		} else if g.lostToUnready(d, own, a) {
+		case a.Canary && g.dependsOnCanary(d, own, a):
+			canaries[a.Index] = d.better(a, canaries[a.Index])
+		case !a.Canary && g.lostToUnready(d, own, a):
 			kept[a] = "its replacement is ready"
 		}
+	}
+	for _, c := range canaries {
+		kept[c] = "other allocations are healthy"
 	}
 
 	if g.system == nil {
@@ -80,7 +87,8 @@ func (g *groupDiff) lostToUnready(d *jobDiff, s *slot, a *state.Alloc) bool {
 func (g *groupDiff) mayOutlastStop(d *jobDiff, s stop) bool {
 	a := s.alloc
 	mustNotMix := g.spec.group.Update.Recreate && !d.sameTasks(a, g.spec.job)
-	if s.forced || a.Canary || mustNotMix {
+	needsItsPlace := len(d.job.Predecessors()) > 0 || (g.spec.exclusive && g.spec.group.Update.Canary == 0)
+	if s.forced || mustNotMix || (a.Canary && (needsItsPlace || a.Health == state.HealthUnhealthy)) {
 		return false
 	}
 	return d.runsOnReachableNode(a) && d.mayKeepRunning(a) && d.needsBudget(a)
@@ -113,23 +121,20 @@ func (g *groupDiff) neededSurplus(d *jobDiff, surplus []*state.Alloc) []*state.A
 	return surplus
 }
 
-// dependsOnCanary reports whether too few other allocations work as well as a slot's canary to let it move. A slot has
-// only one canary, so its replacement cannot start first.
-func (g *groupDiff) dependsOnCanary(d *jobDiff, own *slot) bool {
-	c := own.canary
+// dependsOnCanary reports whether too few other allocations work as well as the canary c to let it stop.
+func (g *groupDiff) dependsOnCanary(d *jobDiff, own *slot, c *state.Alloc) bool {
 	replaces := func(a *state.Alloc) bool { return d.readinessOf(a) >= d.readinessOf(c) }
-	if !d.needsBudget(c) || c.MustMigrate() || slices.ContainsFunc(own.live, replaces) {
+	isCovered := func(s *slot) bool {
+		stays := s.canary != nil && d.runsVersion(s.canary, d.job) && !d.migrationReason(s.canary, g.spec).stops()
+		return (stays && replaces(s.canary)) || slices.ContainsFunc(s.live, replaces)
+	}
+	if !d.needsBudget(c) || c.MustMigrate() || isCovered(own) {
 		return false
 	}
 
-	stays := func(a *state.Alloc) bool {
-		return a != nil && d.runsVersion(a, d.job) && !d.migrationReason(a, g.spec).stops()
-	}
 	uncovered := 0
 	for i := range g.slots {
-		s := &g.slots[i]
-		hasCanary := stays(s.canary) && replaces(s.canary)
-		if !hasCanary && !slices.ContainsFunc(s.live, replaces) {
+		if !isCovered(&g.slots[i]) {
 			uncovered++
 		}
 	}
@@ -146,9 +151,15 @@ func (g *groupOutcome) keepRunning(out *outcome, s stop, until string) {
 	a := s.alloc
 	out.diff.live = append(out.diff.live, a)
 	out.layout.add(a.TaskGroup, out.layout.fleet.position(a.NodeID), 1)
-	if g.system != nil {
+
+	next := slices.IndexFunc(g.requests, func(r request) bool { return r.canary && r.index == a.Index })
+	isRival := func(b *state.Alloc) bool { return b != a && b.Canary && out.diff.snap.Holds(b) }
+	switch {
+	case g.system != nil:
 		g.system.slotless = append(g.system.slotless, a)
-	} else if s.surplus {
+	case a.Canary && next >= 0:
+		g.requests[next].alongside = a
+	case s.surplus, a.Canary && !slices.ContainsFunc(out.diff.allocsAt(a.Index), isRival): // no other makes room
 		g.spare = append(g.spare, a)
 	}
 	g.awaitSuccessor(a, s.description, until)
@@ -173,8 +184,8 @@ func (p *pass) stopFor(out *outcome, g *groupOutcome, r request, pos int) {
 	p.builder.stopOne(out.diff.job, r.replaced(), r.description)
 }
 
-// replaceSpare gives an empty slot the place of an allocation beyond the count, if it fits nowhere else. It reports
-// whether it found one.
+// replaceSpare gives an empty slot the place of an allocation beyond the count or of a former canary, if it fits
+// nowhere else. It reports whether it found one.
 func (p *pass) replaceSpare(out *outcome, g *groupOutcome, r request) bool {
 	uncovered := g.unavailable - len(g.spare)
 	onlyHeals := r.spec != g.spec && g.rolling() // the slot gets the new version later, which would stop it again
@@ -201,6 +212,9 @@ func (p *pass) replaceSpare(out *outcome, g *groupOutcome, r request) bool {
 			return w.alongside == old
 		})
 		r.alongside, r.description = old, countWasLowered(old.TaskGroup)
+		if old.Canary {
+			r.description = because("no longer a canary")
+		}
 		p.stopFor(out, g, r, pos)
 		return true
 	}

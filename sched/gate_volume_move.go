@@ -52,7 +52,7 @@ func (p *pass) delaysMove(d *jobDiff, g *groupDiff, s *slot, a *state.Alloc) boo
 
 	row := g.stored[s.index]
 	isOwn := row != nil && row.JobVersion == r.spec.job.Version && p.capacity.fleet.position(row.NodeID) == pos
-	return !isOwn || !row.Status.Ready
+	return !isOwn || !row.Status.Ready || g.waitsForUser(d, s)
 }
 
 // specAfterStop returns the version that a slot gets once a move or a failover has emptied it.

@@ -181,7 +181,7 @@ func TestDeploymentOfPlacementChange(t *testing.T) {
 func TestUnprovenGroupReturnsAndFails(t *testing.T) {
 	s := newScalingStory(t, "node a; node b")
 	rename := func(group string) {
-		s.w.register(s.job(split("web"), [][]string{split(group + " count=2 update=default mount=/data:/data")}))
+		s.w.register(s.job(split("web"), [][]string{split(group + " count=2 update=default mount=/var/log:/log")}))
 	}
 	rename("a image=v1")
 	s.run("play 4s")

@@ -7,6 +7,7 @@ import (
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/order"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // launchBatch limits the runs that one command starts. Each run is a new job.
@@ -53,7 +54,7 @@ func (c *Calendar) LaunchesExcept(
 		case len(out.Launches) == launchBatch:
 			wake = now
 			return false
-		case paused(d.key.Namespace):
+		case paused(d.key.Namespace), snaprestore.HoldsRuns(snap, snap.Job(d.key.Namespace, d.key.ID)):
 			return true
 		}
 		j := snap.Job(d.key.Namespace, d.key.ID)

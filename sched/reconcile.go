@@ -15,28 +15,8 @@ import (
 // next is valid whether or not the commands are applied. wake is the cluster time at which to call Reconcile again even
 // if nothing changes, or 0 for never.
 //
-// A slot is one index of a task group. Reconcile applies these rules to each slot:
-//
-//   - A slot has one allocation, or two during a replacement, plus an optional canary. Allocations are stopped if the
-//     job is stopped, the group is removed, the count is lowered, or they are duplicates. A removed group that has
-//     successors (state.Predecessor) runs until the deployment succeeds.
-//   - An allocation is outdated if its tasks have changed (state.SameWork), or if its node does not satisfy the new
-//     version's constraints. A new or retargeted health check counts as a changed task. Any other change leaves it
-//     alone.
-//   - An allocation whose tasks need only other amounts of CPU and memory (state.Resizable) is resized in place if its
-//     node and its quota have the capacity, and replaced otherwise. Only lowering a memory limit uses the budget.
-//   - An outdated allocation stops once its replacement is healthy. If the two do not fit at the same time or share
-//     data, the old allocation stops first, provided that the budget allows it. No voluntary stop (for a rollout, a
-//     drain or a node that lost capacity) makes more slots unavailable than the group's strategy allows. An allocation
-//     that receives no traffic may always be stopped.
-//   - A working allocation stops first only once a node has prepared its replacement (state.Preparation). One that has
-//     no replacement stops once enough others are ready (gate_successor.go).
-//   - A version that has never been healthy occupies at most MaxParallel slots. Allocations that fail in the meantime
-//     are replaced with the fallback (state.FallbackVersion). A failed rollout does not stop rescheduling.
-//   - A failed allocation is replaced according to its ReschedulePolicy, and an allocation on a down node immediately.
-//     A completed batch allocation is never replaced. An allocation on a disconnected node is kept, because it may
-//     still be running. A group's disconnect block overrides the rules for down and disconnected nodes.
-//   - A singleton is placed only once every other allocation of its slot has stopped or is fenced (state.Excludes).
+// It gives each slot, which is one index of a task group, an allocation of the right version. The rules for that are in
+// docs/reference/stop-rules.md and docs/reference/deployment-rules.md.
 //
 // docs/internals/deployments.md explains its parts, and how to add a reason to wait:
 //
@@ -204,10 +184,10 @@ func (p *pass) algorithmFor(job *state.Job) Algorithm {
 
 // placeGroup places a group's requests, and reports whether all of them fit into the plan.
 func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
-	if !p.resizeAll(out, g) {
+	if !p.resolveReplacements(out, g) {
 		return false
 	}
-	p.startFallback(g)
+	p.startFallback(out.diff, g)
 	for _, gate := range gates() {
 		if gate.requests != nil {
 			gate.requests(p, out, g)

@@ -10,9 +10,8 @@ import (
 	"github.com/drover-io/drover/state/cause"
 )
 
-// cutOffGrace is the extra time, including kill timeouts, that a disconnected node gets to stop its allocations after
-// stop_on_client_after.
-const cutOffGrace = 45 * time.Second
+// After stop_on_client_after, a node gets an allocation's time to stop, at least minCutOffStop, and then cutOffGrace.
+const minCutOffStop, cutOffGrace = 30 * time.Second, 15 * time.Second
 
 // siteReturnGrace is how long after one node of a site has returned the others are expected to follow.
 const siteReturnGrace = 20 * time.Second
@@ -52,7 +51,8 @@ func (d *jobDiff) keepsUnreachable(a *state.Alloc, n *state.Node, rule *state.Di
 	keep := rule != nil && !rule.Replace && !a.MustMigrate()
 	mayReturn := !a.Fenced && !a.MustMigrate() && !d.hasPassed(d.expectedUntil(n))
 	stopsItself := rule != nil && rule.StopOnClientAfter > 0
-	mayStillRun := stopsItself && !d.hasLasted(n.StatusUpdatedAt, rule.StopOnClientAfter+cutOffGrace)
+	mayStillRun := stopsItself &&
+		!d.hasLasted(n.StatusUpdatedAt, rule.StopOnClientAfter+max(minCutOffStop, d.snap.StopTime(a))+cutOffGrace)
 	return keep || mayReturn || mayStillRun || d.awaitsRun(a, n)
 }
 

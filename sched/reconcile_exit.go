@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // A group whose tasks have restart.on_failure is deployed, moved and healed like any service until they exit. The
@@ -44,7 +45,7 @@ func (s *slot) incumbent() (oldest *state.Alloc) {
 // settle reports whether a slot has its result and needs nothing more. It also retires a terminal allocation that could
 // later be mistaken for the slot's incumbent.
 func (g *groupDiff) settle(d *jobDiff, s *slot) bool {
-	if s.terminal == nil || !g.forbidsFallback() || (len(s.live) == 0 && g.fallsBackTogether(d, s)) {
+	if s.terminal == nil || !snaprestore.StaysUpdated(g.spec.group) || (len(s.live) == 0 && g.fallsBackTogether(d, s)) {
 		return false
 	}
 
@@ -72,13 +73,26 @@ func (g *groupDiff) settle(d *jobDiff, s *slot) bool {
 // leave keeps a slot as it is, although it does not run the desired version.
 func (g *groupDiff) leave(d *jobDiff, s *slot) {
 	d.live = append(d.live, s.live...)
-	if old := s.incumbent(); old != nil && g.rollingIn(s) {
+	switch old := s.incumbent(); {
+	case old != nil && g.rollingIn(s):
 		g.waits.delay(waitForTurn, "", request{
 			index: s.index, spec: g.spec, kind: requestSurge, alongside: old, description: replacedBy(d.job),
 		})
-	} else {
+
+	// The failed version must not run either, because its before_deploy command has not succeeded.
+	case old != nil && len(s.live) == 0 && g.rollout.Count > 0 && g.status == state.RolloutFailed &&
+		g.waitsForUser(d, s):
+		const why = "its deployment has failed, and the old version may start again only after a revert"
+		g.waits.add(waitForDeployment, wait{request: request{index: s.index, spec: g.spec}, reason: why, blocked: true})
+	default:
 		g.keep += min(1, len(s.live))
 	}
+}
+
+// waitsForUser reports whether a slot can start neither the desired version nor the fallback.
+func (g *groupDiff) waitsForUser(d *jobDiff, s *slot) bool {
+	isDelayed := g.waits.has(waitToRun) && g.hasNewVersion() && d.restore == nil
+	return isDelayed && g.conflict(d, s.index, g.fallback) != nil
 }
 
 // worksTowardCompletion reports whether a group that others wait for is running. No deadline applies to that.

@@ -8,10 +8,7 @@ import (
 	"github.com/drover-io/drover/status/failfast"
 )
 
-// failsFast reports whether update.fail_fast applies. A rollback has no version left to return to.
-func (g *groupDiff) failsFast(d *jobDiff) bool {
-	return g.spec.group.Update.FailFast && !d.job.AutoReverted()
-}
+func (g *groupDiff) failsFast(d *jobDiff) bool { return d.job.FailsFast(g.spec.group) }
 
 // awaitsStops reports whether a deployment that fails fast stays open, because the old allocations are still stopping.
 // The first crash of their replacements may come only then.

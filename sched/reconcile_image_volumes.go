@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -10,28 +9,6 @@ import (
 
 // A Compose service that sets no max_surge starts first, unless its image has a VOLUME, whose data only a stopped
 // allocation can pass on. Only the node knows the image, so without its report the old allocation stops first.
-
-// withReadOnlyVolumes returns a group in which such a service's volumes are read-only if all their mounts are, so that
-// they do not make it stop first. The conversion cannot mark them, because the node may have to prepare their files.
-func withReadOnlyVolumes(job *state.Job, g *state.TaskGroup) *state.TaskGroup {
-	if len(g.Volumes) == 0 || g.Update.MaxSurge != nil || !imagevolume.PassedOn(job, g) {
-		return g
-	}
-
-	marked := *g
-	marked.Volumes = maps.Clone(g.Volumes)
-	for name, v := range g.Volumes {
-		writes := func(m state.VolumeMount) bool { return m.Volume == name && !m.ReadOnly }
-		hasWriter := slices.ContainsFunc(g.Tasks, func(t state.Task) bool {
-			return slices.ContainsFunc(t.VolumeMounts, writes)
-		})
-		if !hasWriter && !v.SingleWriter() {
-			v.ReadOnly = true
-			marked.Volumes[name] = v
-		}
-	}
-	return &marked
-}
 
 // takesOverFrom reports whether an allocation of the group must wait for old to stop, to get its image volumes. old may
 // be nil.

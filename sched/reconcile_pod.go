@@ -24,21 +24,9 @@ func effectiveStatus(r *state.Rollout) string {
 	return r.Status
 }
 
-func (g *groupDiff) isPodWithData() bool { return g.spec.group.Pod != nil && g.spec.group.KeepsData() }
-
 func (d *jobDiff) isOutdatedPod(a *state.Alloc) bool {
 	g := d.job.Group(a.TaskGroup)
 	return g != nil && g.Pod != nil && !d.runsVersion(a, d.job)
-}
-
-// hasPlacedNewer reports whether any slot has had a later version than the fallback.
-func (g *groupDiff) hasPlacedNewer(d *jobDiff) bool {
-	isNewer := func(a *state.Alloc) bool {
-		return a != nil && a.JobVersion > g.fallback.job.Version && !d.runsVersion(a, g.fallback.job)
-	}
-	return slices.ContainsFunc(g.slots, func(s slot) bool {
-		return isNewer(s.terminal) || isNewer(s.stopped) || slices.ContainsFunc(s.live, isNewer)
-	})
 }
 
 // healsOldPods reports whether the group is in a rollout that may never end, and may run two versions in one slot.

@@ -19,9 +19,9 @@ type succession struct {
 	predecessors []*groupDiff
 }
 
-// retain makes the older version the desired one, for a group that the job's current version lacks.
+// retain makes the fallback the desired one, for a group that the job's current version lacks.
 func (g *groupDiff) retain(d *jobDiff, group *state.TaskGroup) {
-	g.spec = newGroupSpec(g.older, d.job.ScaledGroup(group)).withVolumes(d.snap)
+	g.spec = newGroupSpec(d.snap.FallbackVersion(d.job, group.Name), d.job.ScaledGroup(group)).withVolumes(d.snap)
 	g.spec.scaled = d.job.ScaledGroup(group) != group
 	g.retained, g.started = true, true
 }
@@ -60,6 +60,8 @@ func (g *groupDiff) reconcile(d *jobDiff) {
 	case g.retained:
 		g.reconcileSlots(d)
 		g.keepHealthy(d)
+		hasConflict := func(r request) bool { return g.conflict(d, r.index, g.spec) != nil }
+		g.requests = slices.DeleteFunc(g.requests, hasConflict)
 		if g.status != state.RolloutFailed {
 			g.skipDisplacedSlots(d)
 		}
@@ -69,12 +71,21 @@ func (g *groupDiff) reconcile(d *jobDiff) {
 }
 
 // withdraw handles an added group after its deployment has failed. As in any group, healthy allocations stay until they
-// have to move. Nothing is placed, so that the predecessors can return.
+// have to move. Nothing is placed where the predecessors can return.
 func (g *groupDiff) withdraw(d *jobDiff) {
 	g.reconcileCanaries(d)
 
 	for i := range g.slots {
 		s := &g.slots[i]
+		cannotReturn := func(old *groupDiff) bool {
+			c := g.conflict(d, s.index, old.spec)
+			return c != nil && !c.Pending
+		}
+		if slices.ContainsFunc(g.predecessors, cannotReturn) {
+			g.reconcileSlot(d, s)
+			continue
+		}
+
 		complete := g.peersHealthy(d, i)
 		for _, a := range s.live {
 			unpromoted := g.rollout.Canarying() && d.runsVersion(a, d.job)
@@ -157,7 +168,7 @@ func (g *groupDiff) skipDisplacedSlots(d *jobDiff) {
 // Replacing them would add to the disruption that the successors cause.
 func (g *groupDiff) keepHealthy(d *jobDiff) {
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		return !m.migrates && !m.resizes && d.healthy(m.old)
+		return (!m.migrates && !m.resizes && d.healthy(m.old)) || g.conflict(d, m.index, g.spec) != nil
 	})
 }
 

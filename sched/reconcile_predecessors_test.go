@@ -40,6 +40,8 @@ func (r *renameHistory) submit(image, update string, names ...string) {
 				j.Constraints = []state.Constraint{{Operand: state.OperandDistinctHosts}}
 			case "data":
 				g.Tasks[0].Config["volumes"], g.Update.Canary = []any{"/data:/data"}, 0
+			case "logs": // one writer at a time, but nothing that a version could migrate
+				g.Tasks[0].Config["volumes"], g.Update.Canary = []any{"/var/log:/log"}, 0
 			case "singleton":
 				g.Singleton, g.Update.Canary = true, 0
 			}
@@ -111,7 +113,7 @@ func (r *renameHistory) change() {
 // TestAnyRename checks that renames keep a job available, that it recovers from those that fail, and that a working
 // version finally replaces all other groups.
 func TestAnyRename(t *testing.T) {
-	obstacles := []string{"none", "port", "memory", "quota", "distinct", "data", "singleton", "system"}
+	obstacles := []string{"none", "port", "memory", "quota", "distinct", "data", "logs", "singleton", "system"}
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, Options{})
 		r := &renameHistory{rolloutHistory: rolloutHistory{t: t, w: w, s: story{w: w}}}
@@ -130,9 +132,12 @@ func TestAnyRename(t *testing.T) {
 		r.submit("v1", "", "a")
 		r.play(4, 0)
 
-		minHealthy := r.count - 1
-		if r.obstacle == "none" {
+		minHealthy, recovered := r.count-1, r.count
+		switch r.obstacle {
+		case "none":
 			minHealthy = r.count
+		case "data": // a failed version keeps the slots in which it has started
+			minHealthy, recovered = 0, 0
 		}
 		for range rapid.IntRange(1, 5).Draw(t, "changes") {
 			r.change()
@@ -141,7 +146,7 @@ func TestAnyRename(t *testing.T) {
 
 		r.s.steer("fail", "web")
 		r.play(25, minHealthy)
-		r.play(1, r.count)
+		r.play(1, recovered)
 
 		last := rapid.SampledFrom([]string{"a", "b", "d"}).Draw(t, "last group")
 		r.submit("v3", "", last)

@@ -54,6 +54,12 @@ func (p *pass) placeFallbacks(out *outcome, g *groupOutcome) bool {
 			continue
 		}
 
+		// No deadline ends an update without a deployment, so an older version that crashes must not be hurried.
+		crashed := r.stop != nil && out.diff.failedWith(&slot{terminal: r.stop}, r.spec.job)
+		if crashed && !g.inRollout && !g.reschedule(out.diff, &r, r.stop) {
+			continue
+		}
+
 		if p.builder.admit(r.spec, []request{r}) == 0 {
 			return false
 		}
@@ -248,24 +254,23 @@ func (d *jobDiff) missesScaledSize(a *state.Alloc, to *groupSpec) bool {
 	})
 }
 
-// resizeAll resizes the allocations that can be resized on their nodes, and leaves the others to be replaced. It
-// reports whether the changes fit into the plan.
-func (p *pass) resizeAll(out *outcome, g *groupOutcome) (complete bool) {
+// resolveReplacements makes the choices that depend on the capacity of nodes: it resizes the allocations that can be
+// resized, and lets those that must move keep their version if the new one fits nowhere. It reports whether the changes
+// fit into the plan.
+func (p *pass) resolveReplacements(out *outcome, g *groupOutcome) (complete bool) {
 	for i := range g.replacements {
 		rep := &g.replacements[i]
-		if !rep.resizable {
-			continue
-		}
-		if p.builder.admit(rep.to, []request{rep.request}) == 0 {
-			return false
-		}
-		if rep.resizes = p.resize(out, g, rep); !rep.resizes && g.isImmediate(out.diff, rep) {
-			g.requests = append(g.requests, rep.immediateRequest())
+		fits := func(spec *groupSpec) bool { return g.findNode(spec, rep.index, p.salt) >= 0 }
+		if rep.resizable {
+			if p.builder.admit(rep.to, []request{rep.request}) == 0 {
+				return false
+			}
+			rep.resizes = p.resize(out, g, rep)
+		} else if g.mayMoveAsItIs(out.diff, rep) && !fits(rep.to) && fits(g.previous) {
+			rep.to, rep.request.spec, rep.outdated = g.previous, g.previous, false
 		}
 	}
-	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		return m.resizable && !m.resizes && g.isImmediate(out.diff, &m)
-	})
+	g.replaceImmediately(out.diff, func(m *replacement) bool { return m.resizes })
 	return true
 }
 

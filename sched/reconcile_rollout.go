@@ -162,6 +162,7 @@ func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
 		}
 	}
 	d.rollout = d.rolloutChange(*next)
+	d.dataRule.SetStatus(next.Status)
 }
 
 func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
@@ -378,7 +379,7 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 		return fmt.Sprintf("%s: %s", a.Name, a.ResizeError())
 	}
 
-	due := g.rollout.Since + int64(deadline)
+	due := d.snap.ProgressDue(d.job, g.spec.group, g.rollout.Since)
 	isPod := g.spec.group.Pod != nil // only the deadline, if any, fails a rollout of pods
 	isOutage := g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll())
 	switch {

@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -21,38 +20,43 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 		g.reconcileCanaries(d)
 	}
 	for i := range g.slots {
-		s := &g.slots[i]
-		g.retireLost(d, s)
-		if g.settleOneOff(d, s) || g.healBesideSuccessor(d, s) || g.settle(d, s) {
-			continue
-		}
-		to := g.permittedSpec(d, s)
-		if to == nil {
-			g.leave(d, s)
-			continue
-		}
-
-		current, other := g.pruneSlot(d, s, to)
-		d.live = append(d.live, s.live...)
-		if len(s.live) > 1 && other != nil {
-			g.leaving = append(g.leaving, other)
-		}
-		switch {
-		case len(s.live) == 0:
-			g.fillSlot(d, s, to)
-		case current != nil:
-			g.keep++
-			g.retireFailedReplacement(d, s, current)
-		case g.awaitsPromotion(d, s, other, to):
-			g.keep++
-		case d.unreachable[other]: // it may still be running, so it stays until its node returns or is down
-			g.keep++
-		default:
-			g.addReplacement(d, s, other, to)
-		}
+		g.reconcileSlot(d, &g.slots[i])
 	}
 	g.sortReplacements(d)
-	g.replaceImmediately(d)
+	if !slices.ContainsFunc(g.replacements, func(m replacement) bool { return g.mayMoveAsItIs(d, &m) }) {
+		g.replaceImmediately(d, func(m *replacement) bool { return m.resizable })
+	}
+}
+
+func (g *groupDiff) reconcileSlot(d *jobDiff, s *slot) {
+	g.retireLost(d, s)
+	if g.settleOneOff(d, s) || g.healBesideSuccessor(d, s) || g.settle(d, s) || g.stopUnstarted(d, s) {
+		return
+	}
+	to := g.permittedSpec(d, s)
+	if to == nil {
+		g.leave(d, s)
+		return
+	}
+
+	current, other := g.pruneSlot(d, s, to)
+	d.live = append(d.live, s.live...)
+	if len(s.live) > 1 && other != nil {
+		g.leaving = append(g.leaving, other)
+	}
+	switch {
+	case len(s.live) == 0:
+		g.fillSlot(d, s, to)
+	case current != nil:
+		g.keep++
+		g.retireFailedReplacement(d, s, current)
+	case g.awaitsPromotion(d, s, other, to):
+		g.keep++
+	case d.unreachable[other]: // it may still be running, so it stays until its node returns or is down
+		g.keep++
+	default:
+		g.addReplacement(d, s, other, to)
+	}
 }
 
 // addReplacement schedules the replacement of an allocation that is outdated or must leave its node.
@@ -100,12 +104,13 @@ func (g *groupDiff) sortReplacements(d *jobDiff) {
 }
 
 // replaceImmediately turns replacements into requests that stop the old allocation in the same step. This applies to
-// batch jobs and to groups that replace all allocations at the same time.
-func (g *groupDiff) replaceImmediately(d *jobDiff) {
+// batch jobs and to groups that replace all allocations at the same time, except for what spares selects.
+func (g *groupDiff) replaceImmediately(d *jobDiff, spares func(*replacement) bool) {
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		immediate := !m.resizable && g.isImmediate(d, &m)
+		immediate := !spares(&m) && g.isImmediate(d, &m)
 		if immediate {
-			g.requests = append(g.requests, m.immediateRequest())
+			r := request{index: m.index, spec: m.to, kind: requestOutdated, stop: m.old, description: m.reason}
+			g.requests = append(g.requests, r)
 		}
 		return immediate
 	})
@@ -120,9 +125,9 @@ func (g *groupDiff) isImmediate(d *jobDiff, m *replacement) bool {
 	return (together && !m.hasDuplicate()) || state.RunsToEnd(d.job.Type)
 }
 
-// immediateRequest returns the request that stops the old allocation in the same step.
-func (m *replacement) immediateRequest() request {
-	return request{index: m.index, spec: m.to, kind: requestOutdated, stop: m.old, description: m.reason}
+// mayMoveAsItIs reports whether an allocation must move while an update without a deployment may fit nowhere.
+func (g *groupDiff) mayMoveAsItIs(d *jobDiff, m *replacement) bool {
+	return m.migrates && !g.inRollout && g.mayRunOlder(d, m.slot) && d.runsVersion(m.old, g.previous.job)
 }
 
 // enforceDrainDeadlines stops the allocations on nodes whose drain deadline has passed.
@@ -184,13 +189,13 @@ func (g *groupDiff) keepsCanary(d *jobDiff, s *slot, isDesired bool) bool {
 
 	switch {
 	case isCurrent && (!reason.stops() || d.unreachable[c]):
-	case isCurrent && g.dependsOnCanary(d, s):
+	case isCurrent && g.dependsOnCanary(d, s, c):
 		g.awaitSuccessor(c, reason, "other allocations are healthy or it is promoted")
 	case isCurrent && !g.waits.has(waitToRun):
 		g.requests = append(g.requests, request{
 			index: s.index, spec: g.spec, canary: true, kind: requestOutdated, stop: c, description: reason,
 		})
-	default:
+	default: // gateSuccessor withdraws the stop while the group depends on it
 		d.addStop(c, reason)
 		s.canary = nil
 		return false
@@ -276,7 +281,7 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		switch {
 		case g.mayAdvance(false) && !g.sparesNewNode(s) && !g.knownUnstartable(d, s, g.fallback):
 			g.takeTurn(s)
-		case g.mayFallBack(d, s):
+		case g.mayStart(d, s, g.fallback):
 			to = g.fallback
 		case g.spec.group.Pod != nil && !g.waits.has(waitToAdvance):
 			// A deployment of pods may never end, so the slot cannot wait for it.
@@ -356,9 +361,4 @@ func (g *groupDiff) reschedule(d *jobDiff, r *request, failed *state.Alloc) bool
 		r.avoid = append(r.avoid, e.PrevNodeID)
 	}
 	return true
-}
-
-// allocName returns the name of a slot's allocation.
-func (d *jobDiff) allocName(group string, index int) string {
-	return fmt.Sprintf("%s.%s[%d]", d.job.ID, group, index)
 }

@@ -5,18 +5,16 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/volumes/imagevolume"
+	"github.com/drover-io/drover/state/feature"
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // olderVersions is the part of a groupDiff that names the versions before the desired one. Any of them may be nil.
-// stable and older are looked up only while the job has an unfinished or failed deployment, or may have hooks.
 type olderVersions struct {
-	stable *state.Job // the newest version that has served, see state.Snapshot.StableVersion
-	older  *state.Job // the version that the deployment starts from, see state.Snapshot.FallbackVersion
-
-	// fallback is older, if an unfinished or failed deployment changes the group. Slots that the deployment has not
-	// reached are healed with it.
+	// stable is the newest version that has served. It is looked up only during a deployment, or for hooks.
+	stable *state.Job
+	// fallback is the version that an unfinished or failed deployment starts from, if it changes the group; see
+	// state.Snapshot.FallbackVersion. Slots that the deployment has not reached are healed with it.
 	fallback *groupSpec
 	// previous is set only without a fallback: the version that keeps running while its update is being prepared, or
 	// that differs only in its constraints. It heals a slot in which the desired version cannot start.
@@ -24,45 +22,48 @@ type olderVersions struct {
 }
 
 // findOlderVersions returns the older versions of a group.
-func (g *groupDiff) findOlderVersions(d *jobDiff) olderVersions {
+func (g *groupDiff) findOlderVersions(d *jobDiff) (v olderVersions) {
 	name := g.spec.group.Name
 
 	// Most jobs have nothing left to deploy, and are spared the scan of their versions.
-	var v olderVersions
 	r := d.job.Rollout
 	deploys := r != nil && (r.Status != state.RolloutSuccessful || r.AwaitsBefore() || len(r.Predecessors) > 0)
 	if deploys || len(d.job.DependsOn) > 0 {
-		v.stable, v.older = d.snap.StableVersion(d.job, name), d.snap.FallbackVersion(d.job, name)
+		v.stable = d.snap.StableVersion(d.job, name)
 	}
 
-	if v.older != nil && g.inRollout && g.status != state.RolloutSuccessful {
-		// With the same tasks, the older version is needed only if the new constraints have failed to match a node.
-		moves := d.snap.ChangesPlacement(v.older, d.job, name)
-		if (moves && g.status == state.RolloutFailed) || !d.equivalent(v.older, d.job, name) {
-			v.fallback = versionSpec(d.snap, d.job, v.older, name)
-			return v
-		}
-		if moves && !g.forbidsFallback() && !state.OnEveryNode(d.job.Type) {
-			v.previous = versionSpec(d.snap, d.job, v.older, name)
-			return v
-		}
+	var from *state.Job
+	if g.inRollout && g.status != state.RolloutSuccessful {
+		from = d.snap.FallbackVersion(d.job, name)
 	}
+	moves := from != nil && d.snap.ChangesPlacement(from, d.job, name)
 
-	// A service that has never been stable may still serve, and its update may be impossible to prepare.
-	if row := g.unprepared(d); row != nil && d.job.Type == state.JobTypeService && !g.isPodWithData() {
-		v.previous = d.replacedSpec(row)
+	switch {
+	// The deployment changes the tasks, or has failed because its constraints match no node.
+	case from != nil && !d.equivalent(from, d.job, name), moves && g.status == state.RolloutFailed:
+		v.fallback = versionSpec(d.snap, d.job, from, name)
+
+	// It only moves the same tasks to other nodes.
+	case moves && !snaprestore.StaysUpdated(g.spec.group) && !state.OnEveryNode(d.job.Type):
+		v.previous = versionSpec(d.snap, d.job, from, name)
 	}
 	return v
 }
 
-// replacedSpec returns the older version of the same group that a preparation is meant to replace, or nil.
-func (d *jobDiff) replacedSpec(row *state.Preparation) *groupSpec {
-	a := d.snap.Alloc(row.Replaces)
-	isOwn := a != nil && a.JobID == d.job.ID && a.TaskGroup == row.TaskGroup && a.CreateIndex >= d.job.CreateIndex
-	if !isOwn || d.runsVersion(a, d.job) || d.versionOf(a) == nil {
-		return nil
+// findRunningVersion sets previous for a service that has no stable version to heal with, but may still serve: its
+// update is being prepared, or has no deployment and may fit nowhere.
+func (g *groupDiff) findRunningVersion(d *jobDiff) {
+	atOnce := g.spec.group.Update.MaxParallel == 0 && d.snap.Level() >= feature.OlderVersionMoves
+	mayBeStuck := atOnce || g.unprepared(d) != nil
+	if !mayBeStuck || g.olderSpec() != nil || d.job.Type != state.JobTypeService {
+		return
 	}
-	return versionSpec(d.snap, d.job, d.versionOf(a), a.TaskGroup)
+
+	for i := range g.slots {
+		if a := g.slots[i].incumbent(); g.previous == nil && a != nil && !d.runsVersion(a, d.job) {
+			g.previous = g.incumbentSpec(d, &g.slots[i])
+		}
+	}
 }
 
 // olderSpec returns the version other than the desired one that the group may place, or nil.
@@ -97,49 +98,41 @@ func (g *groupDiff) targetSpec(d *jobDiff, s *slot) *groupSpec {
 	return g.spec
 }
 
-// permittedSpec is like targetSpec, but respects the waits of the group and forbidsFallback. It returns nil if the slot
-// must stay as it is.
+// permittedSpec is like targetSpec, but respects the waits of the group and mayStart. It returns nil if the slot must
+// stay as it is.
 func (g *groupDiff) permittedSpec(d *jobDiff, s *slot) *groupSpec {
-	if g.fallsBackTogether(d, s) {
-		return g.fallback
-	}
 	to := g.targetSpec(d, s)
-
-	// A gate delays the update. The slot is still healed or moved, but with an older version.
-	if g.waits.has(waitToRun) || (g.waits.has(waitToUpdate) && g.awaitsUpdate(d, s)) {
-		switch {
-		case g.mayStay(d, s):
-			return nil
-		case g.fallback != nil && g.mayFallBack(d, s):
-			return g.fallback
-		}
-		return g.incumbentSpec(d, s)
-	}
+	isDelayed := g.waits.has(waitToRun) || (g.waits.has(waitToUpdate) && g.awaitsUpdate(d, s))
 
 	switch {
-	case to == g.spec || g.mayFallBack(d, s):
+	case g.fallsBackTogether(d, s):
+		return g.fallback
+
+	// A gate delays the update. The slot is still healed or moved, but with an older version.
+	case isDelayed && g.mayStay(d, s):
+		return nil
+	case isDelayed && g.mayStart(d, s, g.fallback):
+		return g.fallback
+	case isDelayed:
+		return g.incumbentSpec(d, s)
+
+	case to == g.spec || g.mayStart(d, s, g.fallback):
 		return to
-	case g.mayStay(d, s) && !d.runsVersion(s.incumbent(), d.job):
-		// The slot runs neither version. It may not go back, and the deployment does not advance.
+
+	// The fallback must not start, and the deployment does not advance. The slot keeps the version that it has.
+	case s.incumbent() == nil || d.runsVersion(s.incumbent(), d.job):
+		return g.spec
+	case g.mayStay(d, s):
 		return nil
 	}
-	return g.spec
+	return cmp.Or(g.incumbentSpec(d, s), g.spec)
 }
 
-// fallsBackTogether reports whether a slot returns to the fallback because the deployment has failed in any group. Work
-// that has completed is not repeated, and the old version does not get the data in the volumes of a newer image.
+// fallsBackTogether reports whether a slot returns to the fallback because the deployment has failed in any group.
 func (g *groupDiff) fallsBackTogether(d *jobDiff, s *slot) bool {
-	applies := g.spec.group.Update.FallBackTogether && g.status == state.RolloutFailed && g.hasNewVersion()
-	if !applies || g.revertsData || g.forcedSpec(s) != nil {
-		return false
-	}
-
+	applies := g.spec.group.Update.FallBackTogether && g.status == state.RolloutFailed && g.forcedSpec(s) == nil
 	last := s.incumbent()
-	if last == nil || d.runsVersion(last, g.fallback.job) {
-		return false
-	}
-	completed := d.snap.Exited(last) && last.ClientStatus == state.ClientComplete
-	return !completed && !imagevolume.Kept(last)
+	return applies && last != nil && g.mayStart(d, s, g.fallback) && !d.runsVersion(last, g.fallback.job)
 }
 
 // awaitsUpdate reports whether the desired version has yet to start in a slot, or is tried again there. Healing and
@@ -159,41 +152,60 @@ func (g *groupDiff) mayStay(d *jobDiff, s *slot) bool {
 	return s.hasExited(d) || (len(s.live) > 0 && !d.moveReason(s.incumbent(), g.spec).stops())
 }
 
-// forbidsFallback reports whether the fallback must not return to a slot that it has left. It would run on newer data,
-// or repeat work that it has completed.
-func (g *groupDiff) forbidsFallback() bool {
-	group := g.spec.group
-	forbidden := group.Update.NoFallback || g.revertsData || group.Pod != nil || group.MayComplete()
-	return forbidden || snaprestore.Irreversible(g.spec.job, group)
+// conflict returns why an older version must not start at an index, or nil.
+func (g *groupDiff) conflict(d *jobDiff, index int, older *groupSpec) *snaprestore.Conflict {
+	at := snaprestore.Slot{Index: index}
+	if g.system != nil {
+		at = snaprestore.Slot{NodeID: d.candidateAt(g.system.positions[index]).node.ID}
+	}
+	return d.dataRule.At(older.job, older.group.Name, at)
 }
 
-// mayFallBack reports whether a slot may run the fallback.
-func (g *groupDiff) mayFallBack(d *jobDiff, s *slot) bool {
-	if !g.forbidsFallback() {
-		return true
+// mayStart reports whether a slot may get a new allocation of an older version, which may be nil.
+func (g *groupDiff) mayStart(d *jobDiff, s *slot, older *groupSpec) bool {
+	if older == nil || g.conflict(d, s.index, older) != nil {
+		return false
 	}
 
-	isFallback := func(a *state.Alloc) bool { return d.runsVersion(a, g.fallback.job) && !d.snap.Exited(a) }
-	last := s.incumbent()
-	switch {
-	case g.isPodWithData(): // a new slot may have a volume from earlier, and slots may share one
-		return last != nil && isFallback(last) && (g.anyLive(isFallback) || !g.hasPlacedNewer(d))
+	isOlder := func(a *state.Alloc) bool { return d.runsVersion(a, older.job) }
+	switch last := s.incumbent(); {
+	// It would repeat its work, or it returns with its data.
+	case last != nil && isOlder(last):
+		return !d.snap.Exited(last)
 	case last != nil:
-		return isFallback(last)
+		return !g.revertsData
 	}
-	return g.anyLive(isFallback)
+
+	// The slot is new. In a group that does not go back, it joins the older version only while that runs.
+	return !(g.revertsData || snaprestore.StaysUpdated(g.spec.group)) || g.anyLive(isOlder)
 }
 
 // mayRunOlder reports whether a slot may run olderSpec.
 func (g *groupDiff) mayRunOlder(d *jobDiff, s *slot) bool {
-	if g.hasNewVersion() {
-		return s.onlySpec == nil && g.mayFallBack(d, s)
+	isAllowed := g.hasNewVersion() || !snaprestore.StaysUpdated(g.spec.group)
+	return isAllowed && s.onlySpec == nil && g.mayStart(d, s, g.olderSpec())
+}
+
+// stopUnstarted handles a slot of a failed deployment whose version has not started on its volume, but still might. The
+// fallback returns once the node has confirmed that it stopped in time. It reports whether the slot waits for that.
+func (g *groupDiff) stopUnstarted(d *jobDiff, s *slot) bool {
+	mayWork := func(a *state.Alloc) bool { return a.HasStarted() || !d.runsVersion(a, d.job) }
+	if g.status != state.RolloutFailed || !g.hasNewVersion() || slices.ContainsFunc(s.live, mayWork) {
+		return false
 	}
-	return g.previous != nil && !g.forbidsFallback()
+	if c := g.conflict(d, s.index, g.fallback); c == nil || !c.Pending {
+		return false
+	}
+
+	for _, a := range s.live {
+		d.forceStop(a, because("its deployment failed"))
+	}
+	g.waits.delay(waitForAlloc, "waits for the failed version to stop", request{index: s.index, spec: g.fallback})
+	return true
 }
 
 // incumbentSpec returns the version that heals or moves a slot whose update waits, even if it never became stable. It
-// returns nil if the slot was not serving.
+// returns nil if the slot was not serving, or that version must not start again.
 func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {
 	a := s.incumbent()
 	if a == nil || g.mustComplete || d.snap.Exited(a) || d.precedesRestored(a) {
@@ -204,7 +216,10 @@ func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {
 	if (stoppedEarlier && !d.precedesUnrestored(a)) || v == nil || v.CreateIndex != d.job.CreateIndex {
 		return nil
 	}
-	return versionSpec(d.snap, d.job, v, a.TaskGroup)
+	if spec := versionSpec(d.snap, d.job, v, a.TaskGroup); g.conflict(d, s.index, spec) == nil {
+		return spec
+	}
+	return nil
 }
 
 // versionOf returns the version of the job with the number that an allocation has, or nil if it was collected.

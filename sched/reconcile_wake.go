@@ -18,7 +18,8 @@ func (g *groupDiff) noteWaking(d *jobDiff) {
 		return
 	}
 
-	if g.older == nil || !g.older.Group(name).Scaling.ScalesToZero() {
+	from := d.snap.FallbackVersion(d.job, name)
+	if from == nil || !from.Group(name).Scaling.ScalesToZero() {
 		return
 	}
 
@@ -32,7 +33,7 @@ func (g *groupDiff) noteWaking(d *jobDiff) {
 
 	g.waking = last == nil || last.StopCause().Code == cause.CountLowered
 	if g.waking && g.fallback == nil { // the versions have the same tasks, but may have different constraints
-		g.fallback, g.previous = versionSpec(d.snap, d.job, g.older, name), nil
+		g.fallback, g.previous = versionSpec(d.snap, d.job, from, name), nil
 	}
 }
 
@@ -44,12 +45,12 @@ func pinnedAtZero(j *state.Job, group string, now int64) bool {
 
 // startFallback gives the first slot of a waking group to the fallback. It does not if that version cannot be
 // placed, or if the new version would replace it at once. A dry run shows the placement of the new version instead.
-func (p *pass) startFallback(g *groupOutcome) {
+func (p *pass) startFallback(d *jobDiff, g *groupOutcome) {
 	if !g.waking || p.builder.unlimited {
 		return
 	}
 	i := slices.IndexFunc(g.requests, func(r request) bool { return r.index == 0 && !r.canary })
-	if i < 0 {
+	if i < 0 || g.conflict(d, 0, g.fallback) != nil {
 		return
 	}
 

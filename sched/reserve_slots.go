@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/status/order"
 	"github.com/drover-io/drover/volumes/locality"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // notPromised is the slotReservation.since of a slot that the scheduler has not emptied itself.
@@ -222,12 +223,13 @@ func (rs *reserver) versionsOf(group *state.TaskGroup) *reservedGroup {
 
 	rollout, inRollout := job.Rollout.Groups[group.Name]
 	older := rs.snap.FallbackVersion(job, group.Name)
-	if !inRollout || older == nil || (&groupDiff{spec: g.next}).forbidsFallback() {
+	if !inRollout || older == nil || snaprestore.StaysUpdated(group) {
 		return g
 	}
 
 	g.fallback = versionSpec(rs.snap, job, older, group.Name)
-	if effectiveStatus(job.Rollout) != state.RolloutRunning || rollout.Canarying() {
+	isHalted := effectiveStatus(job.Rollout) != state.RolloutRunning || rollout.Canarying()
+	if isHalted && len(snaprestore.Conflicts(rs.snap, job, older, group.Name)) == 0 {
 		g.next = g.fallback
 	}
 	return g

@@ -45,7 +45,7 @@ func (p *volumePlacer) Successor(u poolplan.User) poolplan.User { return p.succe
 // the new one fits nowhere.
 func (p *volumePlacer) successor(u poolplan.User, orOlder bool) poolplan.User {
 	job := p.snap.Job(u.Job.Namespace, u.Job.ID)
-	if job == nil || !mayRollBack(job) {
+	if job == nil || (job.Rollout != nil && !mayRollBack(job)) {
 		return u
 	}
 

@@ -194,6 +194,10 @@ type TaskState struct {
 	// ImageVolumes tells whether a started task with docker_defaults keeps directories for a VOLUME of its image. It is
 	// empty if that is unknown. From level 7 on.
 	ImageVolumes string `json:",omitempty"`
+	// Unacknowledged is set if the node knows that the task has acknowledged no write to its volumes: the allocation
+	// has sent nothing through its own network, or the task has exited and the volumes have not changed. From level 8
+	// on.
+	Unacknowledged bool `json:",omitempty"`
 }
 
 // Values of TaskState.ImageVolumes.

@@ -28,6 +28,7 @@ func (c Report) info() commandInfo {
 		needs(5, reports(ReportRun.needsLevel5, NodeReport.needsLevel5)),
 		needs(6, reports(ReportRun.needsLevel6, NodeReport.needsLevel6)),
 		needs(feature.ImageVolumes, reports(ReportRun.needsLevel7, NodeReport.needsLevel7)),
+		needs(feature.Healing, reports(ReportRun.needsLevel8, NodeReport.needsLevel8)),
 	)
 	return commandInfo{kind: "Report", level: level, at: c.Time}
 }
@@ -152,6 +153,7 @@ func (t *tx) applyReportedState(nr *NodeReport, id idKey, s reportedState) bool 
 	a.ReportSeq = nr.Seq
 	a.ClientModifyTime = t.now
 	t.next.failExitedServer(&a)
+	t.next.failOutOfTime(&a)
 	if t.stoppedBeforeRestore(old, &a) {
 		a.DesiredStatus = DesiredStop
 		// This text is stored and hashed, so it must not change.
@@ -159,7 +161,7 @@ func (t *tx) applyReportedState(nr *NodeReport, id idKey, s reportedState) bool 
 	}
 	t.finishResize(&a)
 	t.replaceAlloc(serial, old, &a)
-	t.noteReady(&a)
+	t.noteWrites(&a)
 	t.noteServing(&a)
 	return true
 }

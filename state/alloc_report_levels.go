@@ -94,3 +94,19 @@ func tasksNeedLevel7(tasks map[string]TaskState) bool {
 	}
 	return false
 }
+
+func (r NodeReport) needsLevel8() bool {
+	return slices.ContainsFunc(r.Runs, ReportRun.needsLevel8) ||
+		slices.ContainsFunc(r.Allocs, func(a AllocReport) bool { return tasksNeedLevel8(a.Tasks) })
+}
+
+func (r ReportRun) needsLevel8() bool { return tasksNeedLevel8(r.Tasks) }
+
+func tasksNeedLevel8(tasks map[string]TaskState) bool {
+	for _, ts := range tasks {
+		if ts.Unacknowledged {
+			return true
+		}
+	}
+	return false
+}

@@ -170,8 +170,8 @@ type GroupRollout struct {
 	// Served is set if the group has served with this version although the deployment has not succeeded: all its slots
 	// were healthy or, if it had no stable version, one was. From level 7 on.
 	Served bool `json:",omitempty"`
-	// WasReady is set in a group with UpdateStrategy.RevertData once an allocation of this version has passed its
-	// checks or become healthy. From level 7 on.
+	// WasReady is set in a rollout with Covered volumes once an allocation of this version has become healthy, or has
+	// ended and may have acknowledged writes. At level 7, it is set for readiness, with UpdateStrategy.RevertData.
 	WasReady bool `json:",omitempty"`
 }
 

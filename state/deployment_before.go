@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/state/feature"
 )
 
 // BeforeDeploy is a command that must succeed before a deployment starts or replaces allocations. From level 6 on.
@@ -162,7 +164,8 @@ func (s *Snapshot) isObsoleteBefore(parent, run *Job) bool {
 	}
 
 	r := parent.Rollout
-	if !r.AwaitsBefore() || r.Ended() {
+	precedesSnapshot := r.AwaitsSnapshots() && s.meta.Level >= feature.DefaultSnapshots
+	if !(r.AwaitsBefore() || precedesSnapshot) || r.Ended() {
 		return true
 	}
 	for a := range s.AllocsByJob(run.Namespace, run.ID) {
@@ -170,7 +173,7 @@ func (s *Snapshot) isObsoleteBefore(parent, run *Job) bool {
 			return false
 		}
 	}
-	return r.Before.JobID != run.ID
+	return !r.AwaitsBefore() || r.Before.JobID != run.ID
 }
 
 func (v validation) beforeDeploy(j *Job, g *TaskGroup) {

@@ -186,7 +186,7 @@ func (t *tx) snapshotConverted(old *Job, v *Volume) {
 	t.putJob(&j)
 }
 
-// needsDefaultSnapshots reports whether the job, which may be nil, restores a volume that it does not list.
+// needsDefaultSnapshots reports whether the job, which may be nil, relies on restores that it does not ask for.
 func (j *Job) needsDefaultSnapshots() bool {
 	return j != nil && slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool {
 		listed := g.Update.SnapshotVolumes()
@@ -195,6 +195,8 @@ func (j *Job) needsDefaultSnapshots() bool {
 		if g.Update.RevertData && len(listed) == 0 {
 			return slices.ContainsFunc(g.VolumeRequests(), func(r VolumeRequest) bool { return !r.ReadOnly })
 		}
-		return g.Update.RevertData && g.Update.NewerImages == NewerImagesAuto && writesUnlisted
+
+		restoresByDefault := !g.Update.RevertData && len(g.writableSources()) > 0
+		return g.Update.NewerImages == NewerImagesAuto && (writesUnlisted || restoresByDefault)
 	})
 }

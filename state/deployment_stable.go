@@ -10,7 +10,7 @@ import (
 
 // StableVersion returns the newest version of a job with which a group has served. The scheduler places it while a
 // newer version is unproven. If no version qualifies, it returns the newest one that was superseded while running
-// without failures, or else nil.
+// without failures, or else nil. Such a version comes first if it has acknowledged writes, see holdsData.
 //
 // For the group "", it returns the version that a failed one is reverted to: the newest whose allocations were all
 // healthy at some time or, failing that, the newest that has the stable version of every group that has one.
@@ -23,7 +23,7 @@ func (s *Snapshot) StableVersion(j *Job, group string) *Job {
 		undecided := isCurrent && !r.Ended() && !r.Proven
 		switch {
 		case undecided:
-		case r.hasServed(group):
+		case r.hasServed(group), !isCurrent && s.holdsData(v, r, group):
 			return v
 		case group == "" && partial == nil && s.isPartlyStable(j, v, r):
 			partial = v
@@ -41,6 +41,21 @@ func (s *Snapshot) StableVersion(j *Job, group string) *Job {
 		pastStop = true
 	}
 	return cmp.Or(partial, worked)
+}
+
+// holdsData reports whether a group ("" means any) was working with the superseded version v, whose rollout is r, and
+// may have acknowledged writes as the only user of its data. No older version can return then, except by auto_revert.
+func (s *Snapshot) holdsData(v *Job, r *Rollout, group string) bool {
+	if s.Level() < feature.Healing || !r.Worked || r.Undone {
+		return false
+	}
+
+	reverts := func(g TaskGroup) bool { return g.Update.AutoRevert }
+	holds := func(g TaskGroup) bool {
+		isAlone := g.KeepsData() && g.Alone() && g.Count == 1
+		return (group == "" || g.Name == group) && isAlone && r.Groups[g.Name].WasReady
+	}
+	return slices.ContainsFunc(v.TaskGroups, holds) && !slices.ContainsFunc(v.TaskGroups, reverts)
 }
 
 // rolloutsOf yields the versions of a job that have a rollout, newest first, with its latest state.

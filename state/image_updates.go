@@ -150,9 +150,6 @@ func (v validation) restorableData(j *Job, g *TaskGroup) {
 		})
 
 		switch {
-		case !g.Update.RevertData:
-			v.errorf(at, "\"auto\" requires revert_data, because the old image must not start on the migrated data "+
-				"of volume %q; set revert_data", source)
 		case other >= 0:
 			v.errorf(at, "cannot be \"auto\", because group %q also writes to volume %q, which a rollback then does "+
 				"not restore; make it read_only there", j.TaskGroups[other].Name, source)

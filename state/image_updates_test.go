@@ -39,11 +39,7 @@ func TestValidateNewerImages(t *testing.T) {
 		}, "only to automatic updates"},
 		"no deployments": {func(_ *Job, g, _ *TaskGroup) { g.Update.MaxParallel = 0 }, "max_parallel"},
 		"manual health":  {func(_ *Job, g, _ *TaskGroup) { g.Update.HealthCheck = HealthManual }, "manual"},
-		"writer":         {func(_ *Job, g, _ *TaskGroup) { writes(g) }, "requires revert_data"},
-		"only a snapshot": {func(_ *Job, g, _ *TaskGroup) {
-			restores(g, "data")
-			g.Update.RevertData = false
-		}, "requires revert_data"},
+		"writer":         {func(_ *Job, g, _ *TaskGroup) { writes(g) }, ""},
 		"reader": {func(_ *Job, g, _ *TaskGroup) {
 			writes(g)
 			g.Volumes["v"] = VolumeRequest{Source: "data", ReadOnly: true}

@@ -133,6 +133,9 @@ type Job struct {
 	// TriedImages lists the digests that the job's tags have had as TAG@DIGEST, newest first, once it has set
 	// NewerImagesAuto. No automatic update repeats one. Set by the cluster. From level 7 on.
 	TriedImages []string `json:",omitempty"`
+	// FailFastRequested applies update.fail_fast to all groups in this version's deployment. Set by the cluster. From
+	// level 8 on.
+	FailFastRequested bool `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -174,7 +177,7 @@ type TaskGroup struct {
 	// Ordered starts allocations by ascending index, and stops and updates them in reverse. From level 4 on.
 	Ordered bool `json:",omitempty"`
 
-	// FailOnTimeout makes an allocation that exceeds MaxRunDuration fail. From level 5 on.
+	// FailOnTimeout applies the ReschedulePolicy to an allocation that exceeds MaxRunDuration. From level 5 on.
 	FailOnTimeout bool `json:",omitempty"`
 
 	Pod      *Pod           `json:",omitempty"` // from level 6 on
@@ -367,8 +370,8 @@ type UpdateStrategy struct {
 	// Snapshot names further pool volumes of which a snapshot is taken before the group is updated. It is a pointer so
 	// that the struct stays comparable; see SnapshotVolumes. From level 7 on.
 	Snapshot *[]string `json:",omitempty"`
-	// RevertData restores the snapshots of the volumes that the group alone writes to, if the deployment fails before
-	// the new version was ready. From level 7 on.
+	// RevertData lets a group with NoFallback return with its data after a crash, as other groups do by default. From
+	// level 7 on.
 	RevertData bool `json:",omitempty"`
 	// NewerImages is what happens when the tag of one of the group's images moves: NewerImagesAuto, NewerImagesNotify
 	// or NewerImagesIgnore. "" means NewerImagesNotify. From level 7 on.
@@ -478,6 +481,7 @@ func (j *Job) ClearClusterFields() {
 	j.Defaults, j.PodVariables, j.PolicyChanged = 0, nil, false
 	j.Origin, j.AdoptedPods, j.OneOff = nil, nil, nil
 	j.ImagePlatforms, j.ScheduleOf, j.TriedImages = nil, "", nil
+	j.FailFastRequested = false
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

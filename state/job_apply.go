@@ -94,7 +94,7 @@ func jobTable() tableSpec[Job] {
 			command[RegisterJob](), command[StopJob](), command[RunAgain](), command[SteerRollout](),
 			command[TagVersion](), command[UntagVersion](), command[RenewPods](), command[StartExecJob](),
 			command[LaunchJobs](), command[DispatchJob](), command[ScaleGroup](), command[ScaleTask](),
-			command[RecordSnapshots](),
+			command[RecordSnapshots](), command[RequestFailFast](),
 		},
 		topic: TopicJob, payload: func(j *Job) EventPayload { return EventPayload{Job: j} },
 		eventType: func(before, after *Job) string {
@@ -294,6 +294,7 @@ func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) Regist
 	j := t.newVersion(old, spec)
 	if scales && old != nil && !old.Stop {
 		j.PodVariables = old.PodVariables // new values would start a deployment, even during a pause
+		j.FailFastRequested = old.FailFastRequested && old.Rollout != nil && !old.Rollout.Ended()
 	}
 	j.Cause = why.AtLevel(t.next.meta.Level)
 	j.Hold = t.holdFor(old, &j, scales)

@@ -2,12 +2,49 @@ package state
 
 import (
 	"cmp"
+	"slices"
 	"time"
+
+	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // ExceededRunDuration is the prefix of the client description of an allocation that was stopped by its group's
-// max_run_duration. As in Nomad, such an allocation is complete.
+// max_run_duration.
 const ExceededRunDuration = "allocation exceeded max_run_duration"
+
+// failOutOfTime stores an allocation that max_run_duration has stopped as failed. Its node reports it as complete if it
+// must not be retried, and the events keep that fact.
+func (s *Snapshot) failOutOfTime(a *Alloc) {
+	timedOut := func(t *TaskState) bool {
+		return slices.ContainsFunc(t.Events, func(e TaskEvent) bool { return e.Type == TaskEventTimedOut })
+	}
+	applies := s.meta.Level >= feature.TimeoutFailures && a.ClientStatus == ClientComplete && !a.TerminalDesired()
+	if !applies || !a.TaskStates.any(timedOut) {
+		return
+	}
+
+	tasks := a.TaskStates.Map()
+	for _, t := range tasks {
+		for i := range t.Events {
+			if t.Events[i].Type == TaskEventTimedOut {
+				t.Events[i].Cause = cause.OutOfTime
+			}
+		}
+	}
+	a.ClientStatus, a.TaskStates = ClientFailed, s.shapes.pack(tasks)
+}
+
+// RanOutOfTime reports whether max_run_duration has made the allocation fail without fail_on_timeout. It is not
+// rescheduled, and Nomad would call it complete.
+func (a *Alloc) RanOutOfTime() bool {
+	return a.ClientStatus == ClientFailed && a.TaskStates.any((*TaskState).RanOutOfTime)
+}
+
+// RanOutOfTime reports whether the task is the reason for Alloc.RanOutOfTime.
+func (t *TaskState) RanOutOfTime() bool {
+	return slices.ContainsFunc(t.Events, func(e TaskEvent) bool { return e.Cause == cause.OutOfTime })
+}
 
 // minRunDuration rejects numbers without a unit, which JSON reads as nanoseconds and which would stop allocations
 // immediately.

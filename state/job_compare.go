@@ -136,6 +136,9 @@ func (p ReschedulePolicy) Never() bool { return p.Attempts == 0 && !p.Unlimited 
 // Exhausted reports whether a failed allocation has used all attempts in the interval before its failure, and is
 // therefore not replaced. An allocation records at most maxRescheduleEvents events, which caps the number of attempts.
 func (p ReschedulePolicy) Exhausted(a *Alloc) bool {
+	if a.RanOutOfTime() { // a retry would time out too
+		return true
+	}
 	if p.Unlimited {
 		return false
 	}

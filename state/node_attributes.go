@@ -15,7 +15,7 @@ const (
 // AttrPrepares is set if the agent prepares allocations before they are placed, see Preparation.
 const AttrPrepares = "drover.prepares"
 
-// AttrMaxKillTimeout is the agent's client.max_kill_timeout, as a Go duration.
+// AttrMaxKillTimeout is the agent's client.max_kill_timeout, as a Go duration. It is absent without a limit.
 const AttrMaxKillTimeout = "drover.max_kill_timeout"
 
 // AttrOutdatedAllocs lists the allocations whose shims or init processes run another build than the agent. It has the

@@ -18,6 +18,10 @@ func (s *Snapshot) AuditName(object string) string {
 		if a := s.Alloc(id); a != nil {
 			return object + " of job " + a.Namespace + "/" + a.JobID
 		}
+	case "restart":
+		if r := s.Restart(id); r != nil {
+			return object + " of " + r.object()
+		}
 	case "volume":
 		owner := s.VolumeOwner(id)
 		return "volume " + owner.Namespaces()[0] + "/" + owner.Name
@@ -108,6 +112,15 @@ func auditRemark(cmd Command) string {
 		if c.Restore != nil {
 			return " (with data)"
 		}
+	case BeginRestart:
+		if c.Restart.Rebalance {
+			return " (rebalance)"
+		}
+	case SteerRestart:
+		if c.Resume {
+			return " (resume)"
+		}
+		return " (cancel)"
 	case SetDrain:
 		if c.Drain == nil {
 			return " (off)"

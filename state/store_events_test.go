@@ -133,6 +133,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"backups":            "restricted by ACLs",
 		"volume-restores":    "same",
 		"snapshot-restores":  "their volumes change with them",
+		"restarts":           "their allocations change with them",
 		"preparations":       "bookkeeping",
 		"awaited-nodes":      "bookkeeping",
 		"quotas":             "their usage changes with every allocation",

@@ -88,6 +88,7 @@ func (t *tx) collectAllocs(ids []string) int {
 		if t.allocNeeded(a, last[k]) {
 			continue
 		}
+		t.noteUnreported(a)
 		t.removeAlloc(a)
 		removed++
 		if !pruned[k] {

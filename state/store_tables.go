@@ -66,6 +66,7 @@ func tables() []anyTable {
 		newTable(stackSourceTable()),
 		newTable(snapshotRestoreTable()),
 		newTable(imageCheckTable()),
+		newTable(restartTable()),
 	}
 }
 

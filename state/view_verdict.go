@@ -73,6 +73,6 @@ type VerdictAlloc struct {
 	TaskGroup string
 	State     string // running, stabilizing, starting, not_ready or failed
 	// Awaits is "checks" if healthy_deadline limits how long its checks may take to pass, and "image_check" if the
-	// HEALTHCHECK of its image has no result yet.
+	// HEALTHCHECK of its image has no result yet. It is "uptime" if it has only just started.
 	Awaits string `json:",omitempty"`
 }

@@ -27,7 +27,7 @@ type SnapshotRestore struct {
 	// Pending has the values that VolumeOwner.Pending gets once a volume may have been replaced, by key. It holds the
 	// jobs of a unit that is restored one volume at a time.
 	Pending map[string]PendingRestore `json:",omitempty"`
-	// Automatic is set for update.revert_data. Only the users of the volumes then stop.
+	// Automatic is set if it undoes a failed deployment. Only the users of the volumes then stop.
 	Automatic bool `json:",omitempty"`
 	// Repeat is the command that reverts Jobs again. Restoring only the volumes would run newer code on older data.
 	Repeat string `json:",omitempty"`

@@ -22,6 +22,5 @@
 //
 //  1. The CLI sends blocking queries to GET /v1/job/{id}/verdict.
 //  2. The server calls verdict.Of with its snapshot, which uses OfJob and package failfast.
-//  3. The CLI adds the durations that only it has measured (verdict.Amend), prints the verdict, and takes its exit code
-//     from it.
+//  3. The CLI prints the verdict, and takes its exit code from it.
 package status

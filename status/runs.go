@@ -77,7 +77,7 @@ func Interruption(snap *state.Snapshot, run *state.Job) Interrupt {
 	}
 
 	for a := range snap.AllocsByJob(run.Namespace, run.ID) {
-		if snap.Completed(a) && a.NextAllocation == "" && hasTimedOut(a) {
+		if a.NextAllocation == "" && (a.RanOutOfTime() || (snap.Completed(a) && hasTimedOut(a))) {
 			return TimedOut
 		}
 	}

@@ -66,6 +66,7 @@ const rootTypes = [
   "JobScaleStatus",
   "TaskAdvice",
   "RebalancePlan",
+  "RestartAnswer",
   "VolumeView",
   "VolumeSnapshots",
   "ACLPolicyView",

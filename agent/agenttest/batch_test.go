@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestMaxRunDurationIsNotRescheduled checks that an allocation that exceeds its maximum run duration is complete and is
+// TestMaxRunDurationIsNotRescheduled checks that an allocation that exceeds its maximum run duration has failed and is
 // not replaced.
 func TestMaxRunDurationIsNotRescheduled(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
@@ -22,18 +22,18 @@ func TestMaxRunDurationIsNotRescheduled(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitRunning(via, "stuck", 1, 20*time.Second)
-		checkComplete := func() error {
+		checkFailed := func() error {
 			allocs, err := c.Allocs(via, "stuck")
 			if err != nil || len(allocs) != 1 {
 				return fmt.Errorf("%d allocations, want 1 (%v)", len(allocs), err)
 			}
-			if a := allocs[0]; a.ClientStatus != state.ClientComplete ||
+			if a := allocs[0]; a.ClientStatus != state.ClientFailed ||
 				!strings.HasPrefix(a.ClientDescription, state.ExceededRunDuration) {
 				return fmt.Errorf("%s is %s: %s", a.Name, a.ClientStatus, a.ClientDescription)
 			}
 			return nil
 		}
-		c.Eventually(2*time.Minute, checkComplete)
-		c.Always(time.Minute, checkComplete)
+		c.Eventually(2*time.Minute, checkFailed)
+		c.Always(time.Minute, checkFailed)
 	})
 }

@@ -210,8 +210,8 @@ func TestRestoreFromABackupIsCanceled(t *testing.T) {
 	})
 }
 
-// The node dies before a good version is ready, and the replica lacks the snapshot.
-func TestFailedVersionReturnsIfAFailoverHasLostItsSnapshot(t *testing.T) {
+// The node dies before a good version is healthy. Nobody knows what that has acknowledged.
+func TestNewVersionStaysAfterAFailover(t *testing.T) {
 	replicated := func(release string) *state.Job {
 		job := revertingJob(release, false)
 		g := &job.TaskGroups[0]
@@ -228,7 +228,7 @@ func TestFailedVersionReturnsIfAFailoverHasLostItsSnapshot(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		l.primary("pg").Die()
 
-		l.awaitRestore("pg", state.RestoreCanceled)
+		time.Sleep(5 * time.Minute)
 		l.WaitRunning(l.via, "db", 1, 5*time.Minute)
 		if data := l.data("pg", ""); !strings.HasSuffix(data, "+b") {
 			t.Errorf("the volume has %q", data)

@@ -201,7 +201,17 @@ func TestRevertDataKeepsWritesAfterAFallback(t *testing.T) {
 	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
 		for _, release := range []string{"a", "bad", "stop", "b"} {
 			job := releaseJob("db", release, "pg")
-			job.TaskGroups[0].Update.AutoRevert = false
+			g := &job.TaskGroups[0]
+			g.Update.AutoRevert, g.Update.NoFallback = false, false
+
+			// The versions may share the volume, and the other writer rules out an automatic restore.
+			shared := g.Volumes["pg"]
+			shared.AccessMode = "single-node-multi-writer"
+			g.Volumes["pg"] = shared
+			if release == "bad" {
+				l.addIdleWriter("pg")
+			}
+
 			if release != "stop" {
 				l.submit(l.via, job)
 			} else if _, err := l.via.API.StopJob(t.Context(), "db", false, api.WriteOptions{}); err != nil {

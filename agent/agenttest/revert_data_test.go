@@ -1,6 +1,7 @@
 package agenttest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -308,7 +309,7 @@ func TestVolumeRestoreStopsAndStartsJobs(t *testing.T) {
 func revertingJob(release string, autoRevert bool) *state.Job {
 	job := releaseJob("db", release, "pg")
 	u := &job.TaskGroups[0].Update
-	u.RevertData, u.AutoRevert, u.NoFallback = true, autoRevert, !autoRevert
+	u.AutoRevert, u.NoFallback, u.Snapshot = autoRevert, false, nil
 	return job
 }
 
@@ -337,56 +338,88 @@ func TestAutomaticRevertData(t *testing.T) {
 }
 
 func TestAutomaticRevertDataIsNarrow(t *testing.T) {
-	// crashesAfter returns a release that runs for a while. It is ready meanwhile if it has a check.
-	crashesAfter := func(d string, checked bool) *state.Job {
-		job := revertingJob("b", true)
+	// Release b is reachable from its start, whatever its check says.
+	withCheck := func(status string, config map[string]any) *state.Job {
+		job := revertingJob("b", false)
+		job.TaskGroups[0].Update.RevertData = true
 		task := &job.TaskGroups[0].Tasks[0]
-		task.Config = map[string]any{"run_for": d, "exit_code": 1}
-		if checked {
-			task.Services = []state.Service{{Name: "db", Checks: []state.ServiceCheck{{
-				Name: "up", Type: state.CheckScript, Command: "exit", Args: []string{"0"},
-				Interval: time.Second, Timeout: time.Second,
-			}}}}
-		}
+		task.Config = config
+		task.Services = []state.Service{{Name: "db", Checks: []state.ServiceCheck{{
+			Name: "up", Type: state.CheckScript, Command: "exit", Args: []string{status},
+			Interval: time.Second, Timeout: time.Second,
+		}}}}
 		return job
 	}
 
-	migrating := revertingJob("bad", true)
+	migrating := revertingJob("bad", false)
 	migrating.TaskGroups[0].Tasks[0].BeforeDeploy = &state.BeforeDeploy{Command: "migrate", Timeout: time.Minute}
 
+	const answered = "version 1 may have acknowledged writes"
 	for name, c := range map[string]struct {
 		release  *state.Job
 		shared   bool
-		restores bool
 		obstacle string
 	}{
-		"ran without a check": {release: crashesAfter("3s", false), restores: true},
-		"was ready":           {release: crashesAfter("3s", true), obstacle: "version 1 has been ready"},
-		"another writer":      {release: revertingJob("bad", true), shared: true, obstacle: "another group also"},
-		"before_deploy":       {release: migrating, obstacle: "that its snapshot lacks"},
+		"crashes before it is ready": {release: withCheck("2", map[string]any{"run_for": "3s", "exit_code": 1})},
+		"its check fails":            {release: withCheck("2", nil)},
+		"another writer":             {release: revertingJob("bad", false), shared: true, obstacle: "another group"},
+		"before_deploy":              {release: migrating, obstacle: "that its snapshot lacks"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
-				l.deploy(revertingJob("a", true))
+				l.deploy(revertingJob("a", false))
 				if c.shared {
-					idle := releaseJob("other", "x", "pg")
-					idle.Type, idle.TaskGroups[0].Update = state.JobTypeBatch, state.UpdateStrategy{}
-					idle.TaskGroups[0].Migrate = state.MigrateStrategy{}
-					idle.ParameterizedJob = &state.ParameterizedJob{Payload: "optional"}
-					l.submit(l.via, idle)
+					l.addIdleWriter("pg")
 				}
-				r := l.deploy(c.release)
-				explained := strings.Contains(r.Description, "revert_data does not apply")
-				if !r.Failed() || explained == c.restores || !strings.Contains(r.Description, c.obstacle) {
-					t.Fatalf("the deployment is %+v", r)
-				}
+				l.submit(l.via, c.release)
+				l.awaitFailure("db", cmp.Or(c.obstacle, answered))
 
-				if data := l.data("pg", ""); strings.Contains(data, "+b") == c.restores {
+				time.Sleep(time.Minute)
+				if data := l.data("pg", ""); !strings.Contains(data, "+b") {
 					t.Errorf("the volume has %q", data)
 				}
 			})
 		})
 	}
+}
+
+// addIdleWriter registers a job that can write to a volume, but does not run.
+func (l *releaseLog) addIdleWriter(volume string) {
+	idle := releaseJob("other", "x", volume)
+	idle.Type, idle.TaskGroups[0].Update = state.JobTypeBatch, state.UpdateStrategy{}
+	idle.TaskGroups[0].Migrate = state.MigrateStrategy{}
+	idle.ParameterizedJob = &state.ParameterizedJob{Payload: "optional"}
+	l.submit(l.via, idle)
+}
+
+// awaitFailure waits until a job's deployment has failed for a reason.
+func (l *releaseLog) awaitFailure(id, reason string) {
+	l.t.Helper()
+	l.Eventually(20*time.Minute, func() error {
+		d, _, err := l.via.API.JobDeployment(l.t.Context(), id, api.QueryOptions{})
+		if err == nil && (d.Status != state.RolloutFailed || !strings.Contains(d.StatusDescription, reason)) {
+			err = fmt.Errorf("the deployment is %+v", d)
+		}
+		return err
+	})
+}
+
+// A release answers clients, and is superseded before it is healthy by one that crashes. Its writes must stay.
+func TestAutomaticRevertDataRemembersEndedAllocations(t *testing.T) {
+	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
+		l.deploy(revertingJob("a", false))
+		slow := revertingJob("b", false)
+		slow.TaskGroups[0].Update.MinHealthyTime = 30 * time.Second
+		l.submit(l.via, slow)
+		time.Sleep(10 * time.Second)
+
+		l.deploy(revertingJob("bad", false))
+		l.wantData("pg", "", "+a-a+b-b+b")
+		if resp, _, err := l.via.API.JobVersions(t.Context(), "db", api.QueryOptions{}); err != nil ||
+			!resp.Versions[2].Rollout.Groups[slow.TaskGroups[0].Name].WasReady {
+			t.Errorf("version 1 does not remember its writes: %v", err)
+		}
+	})
 }
 
 // The old release is deployed again before the new one has failed, and cannot start on the migrated data.
@@ -400,7 +433,7 @@ func TestAutomaticRevertDataAfterAnOvertakenUpdate(t *testing.T) {
 			}
 			r := &releaseRun{log: l, spec: spec}
 			r.write("+")
-			return r, nil
+			return fake.SilentProgram{Program: r}, nil
 		})
 
 		hanging := revertingJob("b", false)
@@ -428,36 +461,6 @@ func TestAutomaticRevertDataAfterARename(t *testing.T) {
 		l.wantData("pg", "", "+a-a+a")
 		if data := l.data("pg", kept); strings.Count(data, "+a") != 1 {
 			t.Errorf("the old version has run on the newer data: %q", data)
-		}
-	})
-}
-
-func TestIneffectiveRevertDataIsReported(t *testing.T) {
-	withReleaseLog(t, 1, func(t *testing.T, l *releaseLog) {
-		for want, edit := range map[string]func(g *state.TaskGroup){
-			"": func(*state.TaskGroup) {},
-			"canaries": func(g *state.TaskGroup) {
-				g.Update.Canary = 1
-				for label, r := range g.Volumes {
-					r.AccessMode = "single-node-multi-writer"
-					g.Volumes[label] = r
-				}
-			},
-			"before_deploy": func(g *state.TaskGroup) {
-				g.Tasks[0].BeforeDeploy = &state.BeforeDeploy{Command: "migrate", Timeout: time.Minute}
-			},
-		} {
-			job := revertingJob("a", true)
-			edit(&job.TaskGroups[0])
-			resp, err := l.via.API.RegisterJob(t.Context(), &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
-			if err != nil {
-				t.Fatal(err)
-			}
-
-			got := strings.Join(resp.Warnings, "\n")
-			if strings.Contains(got, "revert_data has no effect") != (want != "") || !strings.Contains(got, want) {
-				t.Errorf("the warnings are %q, want %q", got, want)
-			}
 		}
 	})
 }

@@ -141,34 +141,24 @@ func (s *soakCluster) CSIPlugin() (string, *csiplugin.Storage) { return `driver 
 
 func (s *soakCluster) Driver(bool) string { return `driver = "fake"` }
 
-// RestartJob makes the requests of `drover job restart --batch-size 100%`, so only the budget orders the restarts.
+// RestartJob makes the request of `drover job restart --batch-size 100%`, so only the budget orders the restarts.
 func (s *soakCluster) RestartJob(ctx context.Context, node int, namespace, id string) error {
 	const limit = time.Minute
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	c := s.API(node)
-	running := func() (allocs []api.AllocListItem, err error) {
-		allocs, _, err = c.JobAllocations(ctx, id, api.QueryOptions{Namespace: namespace})
-		return slices.DeleteFunc(allocs, func(a api.AllocListItem) bool {
-			return a.DesiredStatus != state.DesiredRun || a.ClientStatus != state.ClientRunning
-		}), err
-	}
-	before, err := running()
+	req := &api.JobRestartRequest{BatchPercent: 100, Timeout: limit}
+	resp, err := c.RestartJob(ctx, id, req, api.WriteOptions{Namespace: namespace})
 	if err != nil {
 		return err
 	}
-	started := map[string]int64{}
-	for _, a := range before {
-		started[a.ID] = a.TaskStates["main"].StartedAt
-		if _, err := c.QueueRestart(ctx, a.ID, "", limit, api.WriteOptions{Namespace: namespace}); err != nil {
-			return err
-		}
-	}
 	for pause.For(ctx, time.Second) == nil {
-		if now, err := running(); err == nil && !slices.ContainsFunc(now, func(a api.AllocListItem) bool {
-			return a.TaskStates["main"].StartedAt == started[a.ID]
-		}) {
+		switch r, _, err := c.Restart(ctx, resp.Restart.ID, api.QueryOptions{}); {
+		case err != nil || r.Status == state.RestartRunning:
+		case r.Count(state.StepDone) == len(r.Steps):
 			return nil
+		default:
+			return fmt.Errorf("the restart is %s: %s", r.Status, r.Description)
 		}
 	}
 	return ctx.Err()

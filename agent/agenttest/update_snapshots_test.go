@@ -78,6 +78,7 @@ func releaseJob(id, release string, volumes ...string) *state.Job {
 	g := &job.TaskGroups[0]
 	g.Tasks[0].Env = map[string]string{"RELEASE": release}
 	g.Update.AutoRevert, g.Update.FailFast = true, true
+	g.Update.NoFallback = strings.HasPrefix(release, "bad") // auto_revert then returns without the data
 	g.Volumes = map[string]state.VolumeRequest{}
 	for _, name := range volumes {
 		g.Volumes[name] = state.VolumeRequest{Name: name, Type: state.VolumeTypeHost, Source: name, CapacityMB: 64}

@@ -58,7 +58,9 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
 	node.Attributes[state.AttrPrepares] = "true"
-	node.Attributes[state.AttrMaxKillTimeout] = clientCfg.MaxKillTimeout.String()
+	if clientCfg.MaxKillTimeout > 0 {
+		node.Attributes[state.AttrMaxKillTimeout] = clientCfg.MaxKillTimeout.String()
+	}
 	if ids := c.outdated.allocs(); ids != "" {
 		node.Attributes[state.AttrOutdatedAllocs] = ids
 	}

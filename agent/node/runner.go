@@ -27,6 +27,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Plugins = c.csi
 	cfg.Complete = c.complete
 	cfg.Address = c.podAddr
+	cfg.Silent, cfg.Level = c.isSilent, func() int { return c.Link.ClusterLevel() }
 	cfg.Services = c.ServiceTable
 	cfg.Linger = c.propagationDelay
 	cfg.Called = c.hasPendingConns
@@ -112,6 +113,16 @@ func (c *Client) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	if c.edge != nil {
 		c.edge.Complete(in, spec)
 	}
+}
+
+// isSilent implements runtime.Config.Silent. In a simulation, only the drivers know.
+func (c *Client) isSilent(in runtime.StepInput) bool {
+	for _, d := range c.cfg.Simulated {
+		if simulated, ok := d.(interface{ Silent(allocID string) bool }); ok {
+			return simulated.Silent(in.Alloc.ID)
+		}
+	}
+	return c.pods != nil && c.pods.Silent(in)
 }
 
 // openCpusets enables core reservation if the node supports it.

@@ -133,6 +133,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.storePoolReports(ctx) })
 	g.Go(func() error { return t.restoreSnapshots(ctx) })
 	g.Go(func() error { return t.takeUpdateSnapshots(ctx) })
+	g.Go(func() error { return t.restartJobs(ctx) })
 	g.Go(func() error { return t.manageCSIVolumes(ctx) })
 	g.Go(func() error { return certificates.Run(ctx) })
 	g.Go(func() error { return certificates.FollowRenewalInfo(ctx) })

@@ -150,6 +150,9 @@ func allocOf(a allocSource) alloc {
 	}
 	for name, t := range a.TaskStates {
 		out.TaskStates[name] = taskStateOf(t)
+		if t.RanOutOfTime() {
+			out.ClientStatus = state.ClientComplete // as in Nomad
+		}
 	}
 	for _, e := range a.RescheduleEvents {
 		out.RescheduleTracker.Events = append(out.RescheduleTracker.Events,

@@ -35,6 +35,20 @@ func jobOf(v api.JobView) job {
 	return j
 }
 
+func jobItemOf(j api.JobListItem) api.JobListItem {
+	j.JobSummary = summaryOf(j.JobSummary)
+	return j
+}
+
+// summaryOf counts the allocations that have exceeded max_run_duration as complete, as Nomad does.
+func summaryOf(s api.JobSummary) api.JobSummary {
+	for name, g := range s.Summary {
+		g.Complete, g.Failed, g.OutOfTime = g.Complete+g.OutOfTime, g.Failed-g.OutOfTime, 0
+		s.Summary[name] = g
+	}
+	return s
+}
+
 func parsedOf(r api.JobParseResponse) job { return storedJob(r.Job) }
 
 func storedJob(j *state.Job) job {

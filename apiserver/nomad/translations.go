@@ -16,7 +16,7 @@ func translations() map[string]translation {
 	all := workloadTranslations()
 	maps.Copy(all, clusterTranslations())
 	for _, name := range []string{
-		"job.summary", "job.submission", "job.scale-status", "job.tag", "job.untag",
+		"job.submission", "job.scale-status", "job.tag", "job.untag",
 		"alloc.restart", "alloc.signal", "alloc.exec", "alloc.stats", "alloc.services",
 		"alloc.fs.ls", "alloc.fs.stat", "alloc.fs.cat", "alloc.fs.stream",
 		"service.list", "service.read", "identity.jwks", "identity.discovery", "search.fuzzy",
@@ -43,7 +43,8 @@ func workloadTranslations() map[string]translation {
 	evals := translation{body: translate(forSlice(evalOf))}
 	steer := translation{request: ignoreNamespace, serve: changeOf("deployment.read", evaluation.Deployment)}
 	return map[string]translation{
-		"job.list":           {request: translateJobFilter},
+		"job.list":           {request: translateJobFilter, body: translate(forSlice(jobItemOf))},
+		"job.summary":        {body: translate(summaryOf)},
 		"job.read":           {body: translate(jobOf)},
 		"job.versions":       {body: translate(versionsOf)},
 		"job.plan":           {serve: planJob},

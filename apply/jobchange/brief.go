@@ -64,11 +64,15 @@ func showsValues(c deploy.Change) bool {
 	return true
 }
 
-// NewerData returns the groups with revert_data whose image changes. That image may not read their current data.
+// NewerData returns the groups with data whose image changes. That image may not read their current data.
 func NewerData(before *state.Job, changes []deploy.Change) (groups []string) {
+	if r := before.Rollout; r.AwaitsBefore() || r.AwaitsSnapshots() { // the older image still runs
+		return nil
+	}
+
 	for _, g := range before.TaskGroups {
 		changesImage := func(c deploy.Change) bool { return c.Group == g.Name && c.Kind == deploy.KindImage }
-		if g.Update.RevertData && g.KeepsData() && slices.ContainsFunc(changes, changesImage) {
+		if g.MountsVolumes() && g.KeepsData() && slices.ContainsFunc(changes, changesImage) {
 			groups = append(groups, g.Name)
 		}
 	}

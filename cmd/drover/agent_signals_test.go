@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/state"
 )
 
@@ -239,7 +238,7 @@ func TestDrainAndLeave(t *testing.T) {
 	})
 	h.must("node", "eligibility", "--disable", "n1")
 	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 3, `stdout = "x"`)))
-	killTimeout := min(timeLimit(t, 5*time.Second), config.Default().Client.MaxKillTimeout)
+	killTimeout := min(timeLimit(t, 5*time.Second), 30*time.Second)
 	stubborn := strings.Replace(jobSpec("stubborn", "service", 1, `ignore_term = true`), "config {",
 		fmt.Sprintf("kill_timeout = %q\nconfig {", killTimeout), 1)
 	h.must("job", "run", "--detach", h.file("stubborn.hcl", stubborn))

@@ -58,7 +58,7 @@ func testFailFast(t *testing.T, flag string, setting bool) {
 		x := h.run("job", "run", flag, failFastJob(h, setting, c.task))
 		restored := strings.Contains(x.out, "was restored") && strings.Contains(x.out, "2 healthy allocations")
 		times := strings.Count(x.out, c.once)
-		overtaken := setting && times == 0 && strings.Contains(x.out, c.reason) // the leader decided between two polls
+		overtaken := times == 0 && strings.Contains(x.out, c.reason) // the leader decided between two polls
 		if x.code != 1 || !restored || times != 1 && !overtaken {
 			t.Errorf("want exit code 1, a rollback and %q once; got %d:\n%s", c.once, x.code, x.all())
 		}
@@ -93,7 +93,6 @@ func TestFailFastWithoutAnOlderVersion(t *testing.T) {
 		h := newStoryCluster(t).ready()
 		file := failFastJob(h, false, `config {; start_error = "no image"; not_retryable = true; }`)
 
-		h.wantOutput("job run --fail-fast --detach "+file, 1, "fail-fast", "detach")
 		h.wantOutput("job run --fail-fast "+file, 1, "Registered job", `task "t" cannot start`, "no image")
 		h.wantOutput("deployment status web", 0, "failed", "no image")
 	})

@@ -2,13 +2,11 @@ package main
 
 import (
 	"fmt"
-	"math"
 	"net"
 	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/job"
 )
 
 // TestJobRestartWaitsForReady checks that an allocation whose health check does not pass after a restart fails the
@@ -46,32 +44,6 @@ func TestJobRestartWaitsForReady(t *testing.T) {
 		allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
 		if err != nil || len(allocs) != 2 || allocs[0].Ready == allocs[1].Ready {
 			t.Errorf("want one of two allocations ready: %+v, %v", allocs, err)
-		}
-	})
-}
-
-// TestJobRestartNeedsNoReplacement checks that the command does not wait for a replacement that will never be placed.
-func TestJobRestartNeedsNoReplacement(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		h := newStoryCluster(t).ready().asDeveloper()
-		h.must("job", "run", h.file("web.hcl", `job "web" {
-  group "g" {
-    update { min_healthy_time = "0s" }
-    task "t" { driver = "fake" }
-  }
-}`))
-		r := &job.Restarter{Client: h.api, Job: api.JobListItem{ID: "web", Namespace: api.DefaultNamespace}}
-		stopped := api.AllocListItem{ID: "stopped", JobID: "web", TaskGroup: "g", CreateIndex: math.MaxUint64}
-		for index, desc := range []string{"a rolled-back allocation", "a scaled-down allocation"} {
-			stopped.Name = fmt.Sprintf("web.g[%d]", index)
-			stopped.Index = index
-			if reason, err := r.PendingReplacement(t.Context(), stopped); reason != "" || err != nil {
-				t.Errorf("%s: still waiting because %q, %v", desc, reason, err)
-			}
-		}
-		h.must("job", "stop", "web")
-		if _, err := r.PendingReplacement(t.Context(), stopped); err == nil {
-			t.Error("no error for a job that was stopped")
 		}
 	})
 }

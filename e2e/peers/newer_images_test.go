@@ -236,8 +236,8 @@ func TestAutomaticUpdateOfAWriter(t *testing.T) {
 	c := newTagCluster(t)
 	c.push("app:main", "", "HELLO_VERSION=1")
 	deploy := "deploy " + c.registry + "/app:main --name shop --volume data:/data --auto-update 0s"
-	c.drover(false, deploy+" --revert-data=false", "revert_data")
-	c.drover(true, deploy+" --revert-data")
+	c.drover(false, deploy+" --revert-data=false", "must restore its data")
+	c.drover(true, deploy)
 
 	c.push("app:main", "", "HELLO_CRASH=1ms")
 	c.drover(true, "image outdated", "automatic")

@@ -40,7 +40,7 @@ type cacheKey struct{ namespace, digest string }
 type cachedAnswer struct {
 	state.ImagePlatforms
 	at     time.Time
-	answer api.ImageAnswer // only Volumes and Inspected
+	answer api.ImageAnswer // only Volumes, Inspected and Built
 }
 
 func (c *PlatformCache) get(key cacheKey, now time.Time) (_ state.ImagePlatforms, ok bool) {
@@ -53,7 +53,7 @@ func (c *PlatformCache) get(key cacheKey, now time.Time) (_ state.ImagePlatforms
 func (c *PlatformCache) put(key cacheKey, answer api.ImageAnswer, now time.Time) {
 	a := cachedAnswer{ImagePlatforms: state.ImagePlatforms{Digest: key.digest, Indexed: answer.Indexed}, at: now}
 	if len(answer.Volumes) <= maxVolumeBytes {
-		a.answer = api.ImageAnswer{Volumes: answer.Volumes, Inspected: answer.Inspected}
+		a.answer = api.ImageAnswer{Volumes: answer.Volumes, Inspected: answer.Inspected, Built: answer.Built}
 	}
 
 	isPlain := strings.Trim(answer.Platforms, "abcdefghijklmnopqrstuvwxyz0123456789/,._-") == ""

@@ -3,8 +3,11 @@ package pinning
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -20,30 +23,59 @@ func Imported(snap *state.Snapshot, t *state.Task) *state.Image {
 func (r *Resolver) Volumes(
 	ctx context.Context, cache *PlatformCache, now time.Time, j *state.Job, g *state.TaskGroup, t *state.Task,
 ) []string {
+	return r.inspect(ctx, cache, now, j, g, t).VolumePaths()
+}
+
+// CheckNotOlder returns an error if a group that keeps data has an image in next that was built before its image in
+// old. The jobs must differ only in their digests. Images that state no time pass.
+func (r *Resolver) CheckNotOlder(ctx context.Context, cache *PlatformCache, now time.Time, old, next *state.Job) error {
+	for i := range next.TaskGroups {
+		g, before := &next.TaskGroups[i], &old.TaskGroups[i]
+		for k := range g.Tasks {
+			_, to := imageOf(&g.Tasks[k])
+			if _, from := imageOf(&before.Tasks[k]); from == to || !g.KeepsData() {
+				continue
+			}
+
+			built := r.inspect(ctx, cache, now, next, g, &g.Tasks[k]).Built
+			if built != 0 && built < r.inspect(ctx, cache, now, old, before, &before.Tasks[k]).Built {
+				return fmt.Errorf("the tag has moved back to an earlier build, which may not be able to read the "+
+					"data of group %q; to deploy it anyway, run %s", g.Name,
+					wording.InlineCommand("job update", next.Namespace, next.ID))
+			}
+		}
+	}
+	return nil
+}
+
+// inspect returns what a registry says about the configuration of a task's image.
+func (r *Resolver) inspect(
+	ctx context.Context, cache *PlatformCache, now time.Time, j *state.Job, g *state.TaskGroup, t *state.Task,
+) api.ImageAnswer {
 	image, ref := imageOf(t)
 	if ref.Name == "" || r.paused() || r.Snapshot.CheckNamespace(j) != nil { // as in Pin
-		return nil
+		return api.ImageAnswer{}
 	}
 	if img := r.Snapshot.FindImage(ref); img != nil && len(img.Missing) == 0 { // no registry needs to have it
-		return nil
+		return api.ImageAnswer{}
 	}
 
 	key := cacheKey{j.Namespace, cmp.Or(ref.Digest, ref.Name)}
 	if known, ok := cache.lookUp(key); ok {
 		isFinal := known.answer.Inspected && ref.Digest != "" // a tag can move
 		if isFinal || now.Sub(known.at) < unknownFor {
-			return known.answer.VolumePaths()
+			return known.answer
 		}
 	}
 
 	q, err := r.queryFor(j, g, t, image)
 	if err != nil { // the task reports a login that cannot be read
-		return nil
+		return api.ImageAnswer{}
 	}
 	q.platforms = true
 	r.ask(ctx, q)
 	cache.put(key, q.answer, now)
-	return q.answer.VolumePaths()
+	return q.answer
 }
 
 func (c *PlatformCache) lookUp(key cacheKey) (cachedAnswer, bool) {

@@ -43,17 +43,6 @@ func TestSharedHealthIsReported(t *testing.T) {
 	}
 }
 
-func TestStartFirstKeepsOneWriter(t *testing.T) {
-	r, err := convertKeys(t, t.TempDir(), "deploy: {update_config: {order: start-first}}, volumes: [./db:/db]")
-	if err != nil {
-		t.Fatal(err)
-	}
-	surges := regexp.MustCompile(`max_surge *= [^0]`).Match(r.Job)
-	if surges || !strings.Contains(notesText(r), "update_config.order") {
-		t.Errorf("want a note and no surge:\n%s%s", r.Job, notesText(r))
-	}
-}
-
 func TestServicesStopFirstByDefault(t *testing.T) {
 	for keys, want := range map[string]string{
 		"ports: ['80:80']": "0",

@@ -44,6 +44,10 @@ type Input struct {
 	Copies     []string
 	KeepCopies bool
 
+	// Unguarded is set if the cluster is below level 8. Its leader may start an older version on a newer one's data,
+	// unless the job forbids that.
+	Unguarded bool
+
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 
 	// Decrypt returns the plain text of an env file or a secret that SOPS has encrypted. Without it, no key fits.

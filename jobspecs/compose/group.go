@@ -89,7 +89,7 @@ func (c *converter) count(g *group) int {
 	return max(n, 0)
 }
 
-// update writes the group's update block. As in Compose, the old version returns only if the file asks for that.
+// update writes the group's update block.
 func (c *converter) update(g *group, b *body) {
 	var config *types.UpdateConfig
 	var patience time.Duration
@@ -111,7 +111,7 @@ func (c *converter) update(g *group, b *body) {
 		b.Set("max_parallel", cmp.Or(int(min(*u.Parallelism, maxParallel)), maxParallel))
 	}
 	c.failureAction(g, u.FailureAction, b)
-	c.releasePolicy(g, u.FailureAction, b)
+	c.releasePolicy(g, u, b)
 	c.updateSettings(g, b)
 
 	// As in Compose, the new container takes the place of the old one, with its node, ports and anonymous volumes.
@@ -121,9 +121,11 @@ func (c *converter) update(g *group, b *body) {
 		// The default starts the new one first, unless the node reports a VOLUME in the image.
 	case u.Order != "start-first", c.isOneShot(g):
 		b.Set("max_surge", 0)
-	case slices.ContainsFunc(g.services, (*service).writesAlone), c.isSingleton(g):
-		c.note(g.name+".deploy.update_config.order", "is ignored, as by `docker compose`: the old and the new "+
-			"container would write to the same volume")
+	case c.isSingleton(g):
+		c.note(g.name+".deploy.update_config.order", "is ignored, because a volume with replicas has only one writer")
+	case slices.ContainsFunc(g.services, (*service).writesAlone):
+		c.note(g.name+".deploy.update_config.order", "is ignored, because another service of the group writes to a "+
+			"volume and does not set it")
 	default:
 		b.Set("max_surge", 1)
 	}
@@ -144,25 +146,31 @@ func (g *group) mayRunTwice() bool {
 	})
 }
 
-// writesAlone reports whether a service writes to a volume without having replicas, as a database does.
+// writesAlone reports whether a service writes to a volume without having replicas or start-first, as a database does.
 func (s *service) writesAlone() bool {
-	return s.GetScale() == 1 && slices.ContainsFunc(s.mounts.volumes, func(m mount) bool { return !m.readOnly })
+	startsFirst := cmp.Or(deployOf(s).UpdateConfig, &types.UpdateConfig{}).Order == "start-first"
+	writes := slices.ContainsFunc(s.mounts.volumes, func(m mount) bool { return !m.readOnly })
+	return writes && s.GetScale() == 1 && !startsFirst
 }
 
-// failureAction writes what follows a failed deployment. auto_revert applies to all groups, so it would run the old
-// version of a migration on migrated data.
+// failureAction writes what follows a failed deployment. As in Compose, the old version returns only if the file asks
+// for that. auto_revert applies to all groups, so it would run the old version of a migration on migrated data.
 func (c *converter) failureAction(g *group, action string, b *body) {
 	at := g.name + ".deploy.update_config.failure_action"
+	isGuarded := len(writtenVolumes(g)) > 0 && !g.isScheduled() && !c.isOneShot(g) && !c.in.Unguarded
 	switch {
+	case action == "" && isGuarded: // it returns with its data, if that loses no write
 	case action != "rollback":
 		b.Set("no_fallback", true)
+	case slices.ContainsFunc(c.groups, c.isOneShot) && isGuarded: // only an order returns it on changed data
+		b.Set("auto_revert", true)
 	case slices.ContainsFunc(c.groups, c.isOneShot):
 		c.note(at, "the project is not rolled back, because its one-shot services would run again; only unhealthy "+
 			"replicas with restart: always or unless-stopped return to the old version")
 	default:
 		b.Set("auto_revert", true)
 		if len(c.groups) > 1 {
-			c.note(at, "a failure of any service rolls back all services of the project")
+			c.note(at, "a failure of any service rolls back the project, unless another service has changed its data")
 		}
 	}
 }

@@ -84,8 +84,32 @@ volumes: {data: {x-drover: {capacity: 1GiB, replicas: 8}}}
 	if worker := j.Group("worker"); !worker.Singleton || !j.Group("web").Singleton || worker.Update.MaxSurge != nil {
 		t.Errorf("the job is:\n%s", r.Job)
 	}
-	if !strings.Contains(notesText(r), "web.x-drover.revert_data: restores nothing") {
-		t.Errorf("no note concerns revert_data:\n%s", notesText(r))
+}
+
+func TestFailureOfAServiceWithAVolume(t *testing.T) {
+	for config, want := range map[string]string{
+		"":                         "stops first",
+		"failure_action: pause":    "stops first, stays",
+		"failure_action: rollback": "stops first, reverts",
+		"order: start-first":       "starts first, falls back",
+	} {
+		_, j := convertApplication(t, `name: shop
+services:
+  web: {image: app, volumes: [data:/data], deploy: {update_config: {`+config+`}}, x-drover: {port: 80}}
+volumes: {data: {}}
+`)
+		g := j.Group("web")
+		got := map[bool]string{true: "stops first", false: "starts first"}[g.Alone()]
+		for text, isSet := range map[string]bool{
+			", stays": g.Update.NoFallback, ", reverts": g.Update.AutoRevert, ", falls back": g.Update.FallBackTogether,
+		} {
+			if isSet {
+				got += text
+			}
+		}
+		if got != want {
+			t.Errorf("%q: the service %s, want: %s", config, got, want)
+		}
 	}
 }
 
@@ -112,7 +136,6 @@ func TestInvalidPoolVolume(t *testing.T) {
 		{"x-drover: {newer_images: [auto]}", pool, "2: a.x-drover.newer_images: invalid value"},
 		{"x-drover: {newer_images: auto, image_age: 3d}", pool, "2: a.x-drover.image_age: invalid value"},
 		{"x-drover: {image_age: 1h}", pool, "2: a.x-drover.image_age: has no effect without newer_images"},
-		{"x-drover: {newer_images: auto}", pool, "2: a.x-drover.newer_images: the old image would start on migrated"},
 		{"x-drover: {newer_images: ignore}}\n  b: {image: x, network_mode: 'service:a'", "",
 			"3: b.x-drover: the service is updated together with a"},
 	} {
@@ -122,5 +145,38 @@ func TestInvalidPoolVolume(t *testing.T) {
 			"compose.yml:"+c.want) {
 			t.Errorf("%s %s:\n got %s\nwant %s", c.service, c.volume, got, c.want)
 		}
+	}
+}
+
+func TestServiceWithAVolumeStaysUpdatedBelowLevel8(t *testing.T) {
+	for _, config := range []string{"", "failure_action: rollback"} {
+		in := inputToApply(t, map[string]string{"compose.yml": `name: shop
+services:
+  db: {image: db, restart: always, volumes: [data:/data], deploy: {update_config: {` + config + `}}}
+  migrate: {image: migrations, restart: "no", depends_on: [db]}
+  web: {image: app, depends_on: {migrate: {condition: service_completed_successfully}}}
+volumes: {data: {}}
+`})
+		in.Unguarded = true
+		r, err := Convert(t.Context(), in)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if u := parseChecked(t, in.Dir, r).Group("db").Update; u.NoFallback != (config == "") || u.AutoRevert {
+			t.Errorf("%q: the database has %+v", config, u)
+		}
+	}
+}
+
+// The cluster would refuse the job, because it lists a volume that neither exists nor has a capacity.
+func TestVolumeWithOnlyReplicasIsNotListedForSnapshots(t *testing.T) {
+	_, j := convertApplication(t, `name: shop
+services:
+  db: {image: db, restart: always, volumes: [data:/data]}
+volumes: {data: {x-drover: {replicas: 1}}}
+`)
+	if g := j.Group("db"); len(g.Update.SnapshotVolumes()) > 0 || !g.Singleton {
+		t.Errorf("the group lists %q, and Singleton is %t", g.Update.SnapshotVolumes(), g.Singleton)
 	}
 }

@@ -34,15 +34,18 @@ func (s *service) writesData() bool {
 }
 
 // releasePolicy writes what the update block of a release adds. A service with data, and a one-shot service such as a
-// migration, must not return to older code.
-func (c *converter) releasePolicy(g *group, action string, b *body) {
+// migration, must not return to older code, unless its versions share the data.
+func (c *converter) releasePolicy(g *group, u *types.UpdateConfig, b *body) {
 	if !c.isRelease() || g.isScheduled() {
 		return
 	}
 
 	b.Set("fail_fast", true)
-	keepsNew := action == "pause" || action == "continue"
-	if !keepsNew && !c.isOneShot(g) && !slices.ContainsFunc(g.services, (*service).writesData) {
+	keepsNew := u.FailureAction == "pause" || u.FailureAction == "continue"
+	sharesData := u.Order == "start-first" && !c.isSingleton(g) &&
+		!slices.ContainsFunc(g.services, (*service).writesAlone)
+	ownsData := slices.ContainsFunc(g.services, (*service).writesData) && !sharesData
+	if !keepsNew && !c.isOneShot(g) && !ownsData {
 		b.Set("fall_back_together", true)
 	}
 }

@@ -57,7 +57,7 @@ func TestRelease(t *testing.T) {
 	}
 
 	for name, want := range map[string]bool{"web": true, "worker": true, "assets": true, "init": false, "db": false} {
-		if u := j.Group(name).Update; u.FallBackTogether != want || !u.NoFallback || !u.FailFast {
+		if u := j.Group(name).Update; u.FallBackTogether != want || u.NoFallback == (name == "db") || !u.FailFast {
 			t.Errorf("%s has %+v", name, u)
 		}
 	}

@@ -16,14 +16,14 @@ import (
 
 const (
 	defaultGrace = 10 * time.Second // Docker's time between the stop signal and SIGKILL
-	maxGrace     = 30 * time.Second // the default of the agents' max_kill_timeout
+	routedGrace  = 30 * time.Second // as for a new job of `drover deploy`
 )
 
 func (c *converter) task(g *group, s *service, b *body) {
 	b.Set("driver", "docker")
 	b.SetNonEmpty("user", s.User)
 	b.SetNonEmpty("kill_signal", signalName(s.StopSignal))
-	b.Set("kill_timeout", c.killTimeout(s))
+	b.Set("kill_timeout", killTimeout(s))
 	b.Set("expand_env", false)
 	s.route.write(g, s, b)
 	if s.hook != "" {
@@ -51,20 +51,15 @@ func hookComment(s *service) string {
 	return "runs to completion before the other tasks start, in each allocation"
 }
 
-// killTimeout returns a service's grace period, and records one that nodes must allow.
-func (c *converter) killTimeout(s *service) time.Duration {
+// killTimeout returns a service's grace period.
+func killTimeout(s *service) time.Duration {
 	switch {
-	case s.StopGracePeriod == nil && len(s.extension.hosts) > 0:
-		return maxGrace // as for a new job of `drover deploy`
-	case s.StopGracePeriod == nil:
-		return defaultGrace
+	case s.StopGracePeriod != nil:
+		return time.Duration(*s.StopGracePeriod)
+	case len(s.extension.hosts) > 0:
+		return routedGrace
 	}
-
-	grace := time.Duration(*s.StopGracePeriod)
-	if grace > maxGrace {
-		c.prereqs.KillTimeout = max(c.prereqs.KillTimeout, grace)
-	}
-	return grace
+	return defaultGrace
 }
 
 // signalName returns the name of a Linux signal, given as in "SIGTERM", "term" or "15".

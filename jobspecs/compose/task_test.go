@@ -47,7 +47,7 @@ func TestOptionsMeanWhatTheyMeanInDocker(t *testing.T) {
 			`"ExpandEnv":false`, `"mount_task_dirs":false`,
 		},
 		`security_opt: ["no-new-privileges:true"]`:              {`"security_opt":["no-new-privileges=true"]`},
-		`stop_grace_period: 2m`:                                 {`"KillTimeout":120000000000`, `max_kill_timeout = "2m"`},
+		`stop_grace_period: 2m`:                                 {`"KillTimeout":120000000000`},
 		`stop_signal: "3"`:                                      {`"SIGQUIT"`},
 		`stop_signal: "37"`:                                     {`"SIGRTMIN+3"`},
 		`stop_signal: sigint`:                                   {`"SIGINT"`},

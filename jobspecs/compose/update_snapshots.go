@@ -3,8 +3,6 @@ package compose
 import (
 	"slices"
 	"time"
-
-	"github.com/drover-io/drover/state"
 )
 
 // writtenVolumes returns the names of the volumes that the services of a group can write to.
@@ -38,6 +36,7 @@ func (c *converter) snapshotVolumes(g *group) (names []string) {
 		}
 	}
 
+	names = slices.DeleteFunc(names, func(name string) bool { return c.pools[name].capacity == "" })
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -54,24 +53,12 @@ func (c *converter) updateSettings(g *group, b *body) {
 	}
 
 	volumes, written := c.snapshotVolumes(g), writtenVolumes(g)
-	writesAlone := func(name string) bool {
-		return !slices.ContainsFunc(c.groups, func(o *group) bool {
-			return o != g && slices.Contains(writtenVolumes(o), name)
-		})
-	}
-	writesData := slices.ContainsFunc(g.services, (*service).writesData)
 	switch {
-	case !x.revertData && x.newerImages == state.NewerImagesAuto && writesData:
-		c.refuse(at+".newer_images", "the old image would start on migrated data after a failed update",
-			"set revert_data: true")
 	case !x.revertData:
 	case g.isScheduled():
 		c.refuse(at+".revert_data", "has no effect on a scheduled service", "remove it")
 	case len(volumes)+len(written) == 0:
 		c.refuse(at+".revert_data", "has no effect, because the service writes to no volume", "remove it")
-	case !slices.ContainsFunc(written, writesAlone):
-		c.note(at+".revert_data", "restores nothing, because the service is not the only writer of a volume; "+
-			"after a failure, use `drover stack revert --data`")
 	}
 
 	b.SetNonEmpty("snapshot", volumes)

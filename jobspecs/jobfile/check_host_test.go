@@ -66,8 +66,8 @@ func TestTimeouts(t *testing.T) {
 
 	v := apply(t, shop(t), settings{KillTimeout: time.Minute})
 	wantChanges(t, shop(t), v, "kill_timeout=1m0s")
-	if len(v.Warnings) != 1 {
-		t.Errorf("the warnings about the nodes' limit are %q", v.Warnings)
+	if len(v.Warnings) != 0 {
+		t.Errorf("a long kill timeout has the warnings %q", v.Warnings)
 	}
 	if _, err := try(v, settings{BeforeTimeout: time.Hour}); err == nil {
 		t.Error("a timeout without a command is accepted")

@@ -3,7 +3,6 @@ package jobfile
 import (
 	"errors"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/internal/wording"
 )
@@ -11,8 +10,6 @@ import (
 const (
 	envFileLabel  = "env_file" // of the secret block
 	archAttribute = `"${attr.cpu.arch}"`
-
-	defaultMaxKillTimeout = 30 * time.Second // of agents
 )
 
 // changesProcess reports whether editProcess has anything to do.
@@ -27,9 +24,6 @@ func (e *editor) checkProcess() error {
 	keepsBefore := e.Before == nil && e.task.BeforeDeploy != nil
 	if e.BeforeTimeout != 0 && !sets(e.Before) && !keepsBefore {
 		return errors.New("--before-timeout needs a command: add --before")
-	}
-	if e.KillTimeout > defaultMaxKillTimeout && e.KillTimeout != e.task.KillTimeout {
-		e.warnf("a node allows only %s to exit, unless its client.max_kill_timeout is higher", defaultMaxKillTimeout)
 	}
 	return nil
 }

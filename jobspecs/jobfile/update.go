@@ -28,6 +28,9 @@ func (e *editor) editUpdate() error {
 	if e.RevertData != nil {
 		revertData = *e.RevertData
 		e.setUpdate("revert_data", revertData, !revertData)
+		if err := e.keepFailedVersions(!revertData); err != nil {
+			return err
+		}
 	}
 
 	// From level 8 on, the cluster takes snapshots of the job's own volumes without a list.
@@ -56,6 +59,20 @@ func (e *editor) editUpdate() error {
 	case e.RemoveAutoUpdate && old.NewerImages == state.NewerImagesAuto:
 		e.setUpdate("newer_images", quote(state.NewerImagesNotify), true)
 		e.setUpdate("image_age", quote("0s"), true)
+	}
+	return nil
+}
+
+// keepFailedVersions turns off the restore that a group with data gets by default, or turns it on again.
+func (e *editor) keepFailedVersions(keep bool) error {
+	isAuto := e.AutoUpdate != nil || (e.group.Update.NewerImages == state.NewerImagesAuto && !e.RemoveAutoUpdate)
+	switch hasData := e.group.KeepsData() || e.Volume != ""; {
+	case !hasData:
+	case keep && isAuto:
+		return errors.New("a failed automatic update must restore its data\n  Omit --revert-data=false, or turn off " +
+			"the updates with --remove-auto-update")
+	default:
+		e.setUpdate("no_fallback", keep, !keep)
 	}
 	return nil
 }

@@ -68,8 +68,13 @@ func TestUpdateSettingsAreKeptAndRemoved(t *testing.T) {
 	}
 
 	step(settings{RemoveSnapshots: []string{"db"}, RemoveAutoUpdate: true}, "")
-	step(settings{RevertData: new(false)}, "")
-	if v.Submission.Source != original {
+	if u = step(settings{RevertData: new(false)}, ""); u.RevertData || !u.NoFallback {
+		t.Errorf("--revert-data=false leaves %+v", u)
+	}
+	if u = step(settings{RevertData: new(true)}, ""); u.NoFallback {
+		t.Errorf("--revert-data leaves %+v", u)
+	}
+	if strings.Replace(v.Submission.Source, "      revert_data      = true\n", "", 1) != original {
 		t.Errorf("the file is now:\n%s\nwant:\n%s", v.Submission.Source, original)
 	}
 }
@@ -95,6 +100,7 @@ func TestInvalidUpdateSettings(t *testing.T) {
 		want string
 	}{
 		{plain, settings{RevertData: new(true)}, "needs the snapshot of a pool volume"},
+		{plain, settings{Volume: "/data", RevertData: new(false), AutoUpdate: new(time.Hour)}, "must restore its data"},
 		{plain, settings{Snapshots: db, RemoveSnapshots: db}, "both added and removed"},
 		{plain, settings{AutoUpdate: new(time.Hour), RemoveAutoUpdate: true}, "give either"},
 		{&version{Job: plain.Job}, settings{Snapshots: db}, "its job file is not stored"},
@@ -116,5 +122,14 @@ func TestRetryKeepsTheSnapshot(t *testing.T) {
 	}
 	if v := h.generate(settings{Image: "shop:3", RemoveSnapshots: []string{"db"}}); listed(v) != "" {
 		t.Errorf("after a removal, the list is %q", listed(v))
+	}
+}
+
+func TestGeneratedJobIsRecognizedWithoutItsFile(t *testing.T) {
+	if j := shop(t).Job; !deploy.LooksGenerated(j, &j.TaskGroups[0]) {
+		t.Error("LooksGenerated does not match the skeleton")
+	}
+	if j := written(t, handwritten).Job; deploy.LooksGenerated(j, &j.TaskGroups[0]) {
+		t.Error("LooksGenerated matches a user's job")
 	}
 }

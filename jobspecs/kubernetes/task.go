@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// defaultGrace is Kubernetes' grace period, and also the default of the agents' max_kill_timeout.
+	// defaultGrace is Kubernetes' grace period.
 	defaultGrace = 30 * time.Second
 
 	mebibyte                  quantity = 1000 << 20
@@ -45,9 +45,6 @@ func (c *converter) writeTask(w *workload, index int, b *hclgen.Body) {
 	t.resolveEnv()
 
 	grace := seconds(valueOr(w.pod.TerminationGracePeriodSeconds, int(defaultGrace.Seconds())))
-	if grace > defaultGrace {
-		c.prereqs.KillTimeout = max(c.prereqs.KillTimeout, grace)
-	}
 
 	b.Set("driver", "docker")
 	b.SetNonEmpty("user", t.user())

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -43,6 +44,23 @@ func (p *Pods) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 		config["extra_hosts"] = configList(withHostGateway(hosts, p.HostIP().String()))
 	}
 	spec.Config = config
+}
+
+// Silent reports whether the tasks of an allocation are known to have sent no data. The node's own network has the
+// traffic of other programs too, so nothing is known about a task that uses it.
+func (p *Pods) Silent(in runtime.StepInput) bool {
+	switch modes := in.Group.NetworkModes(); {
+	case slices.Contains(modes, state.NetworkHost):
+		return false
+	case !hasNetwork(in): // each task has only its own loopback interface
+		return !slices.Contains(modes, state.NetworkBridge)
+	}
+
+	sent, err := network.HasSent(p.NetNS(in.Alloc.ID))
+	if err != nil {
+		p.log.Warn("cannot tell whether an allocation has sent data", "alloc", in.Alloc.ID, "error", err)
+	}
+	return err == nil && !sent
 }
 
 // domainOf returns the domain of a group's host names, or "" if it has no subdomain.

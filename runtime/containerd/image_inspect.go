@@ -27,6 +27,7 @@ type RemoteImage struct {
 	Platforms []string // nil if the image does not state them all
 	Indexed   bool     // the image has an index
 	Volumes   []string // its VOLUME directories
+	Built     int64    // in seconds since the Unix epoch; 0 if the image does not say
 	Inspected bool     // Volumes could be read
 }
 
@@ -60,7 +61,8 @@ func (c PullConfig) InspectImage(ctx context.Context, config map[string]any) (Re
 		return img, err
 	}
 
-	img.Volumes, err = images.RemoteVolumes(ctx, once, root)
+	stated, err := images.RemoteConfig(ctx, once, root)
+	img.Volumes, img.Built = stated.Volumes, max(0, stated.Built.Unix())
 	img.Inspected = err == nil // the platforms are useful without them
 	return img, nil
 }

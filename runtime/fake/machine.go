@@ -19,6 +19,7 @@ type Machine struct {
 	tasks        map[runtime.TaskID]*task
 	starts       map[runtime.TaskID]int // runs since the machine was created
 	failedStarts map[runtime.TaskID]int // starts that the script made fail
+	answered     map[string]bool        // by allocation, see Driver.Silent
 	store        imageStore
 	pid          int
 	commands     int // commands running inside tasks
@@ -54,7 +55,7 @@ type task struct {
 func NewMachine() *Machine {
 	m := &Machine{
 		tasks: map[runtime.TaskID]*task{}, starts: map[runtime.TaskID]int{}, failedStarts: map[runtime.TaskID]int{},
-		pid:   1000,
+		pid: 1000, answered: map[string]bool{},
 		store: imageStore{images: map[string]state.Image{}, blobs: map[string][]byte{}, partial: map[string][]byte{}},
 	}
 	m.watchdog = &watchdog{m: m, rate: 1, base: time.Second, since: time.Now()}
@@ -237,6 +238,9 @@ func (m *Machine) start(spec runtime.TaskSpec, s script) *task {
 		t.launch(m.plugins)
 	} else if m.launcher != nil {
 		t.launch(m.launcher)
+	}
+	if _, silent := t.program.(SilentProgram); t.program != nil && !silent {
+		m.answered[spec.ID.AllocID] = true
 	}
 	m.tasks[spec.ID] = t
 	m.watchdog.enforce()

@@ -15,6 +15,16 @@ type Program interface {
 	Close()
 }
 
+// SilentProgram is a Program that uses no network.
+type SilentProgram struct{ Program }
+
+// Silent reports whether no task of an allocation has run a Program that may use the network.
+func (d *Driver) Silent(allocID string) bool {
+	d.m.mu.Lock()
+	defer d.m.mu.Unlock()
+	return !d.m.answered[allocID]
+}
+
 // Launcher starts the program of a task, with the machine locked. If it returns no Program, the task exits immediately:
 // with code 1 if there is an error, and otherwise with 0.
 type Launcher func(runtime.TaskSpec) (Program, error)

@@ -56,6 +56,12 @@ const (
 	Rendered     Code = "rendered" // a template was written
 )
 
+// Which limit has ended a task. From level 8 on.
+const (
+	OutOfTime     Code = "out_of_time"     // max_run_duration without fail_on_timeout, so there is no retry
+	NodeKillLimit Code = "node_kill_limit" // a limit of its node that is shorter than its kill timeout
+)
+
 // Why a task, an instance of a service or a copy of a volume is not ready.
 const (
 	CheckFailing Code = "check_failing"

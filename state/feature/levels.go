@@ -131,8 +131,13 @@ const (
 	BackupDefaults    = 8 // a new cluster takes snapshots of its state, and data without a backup is a problem
 	ConsistentBackups = 8 // a backup records whether a directory changed while it was read
 	DefaultSnapshots  = 8 // pool volumes get a daily snapshot, and one before each update of a writer
+	FailFastRequests  = 8 // a request can make its deployment fail fast, whatever the job says
 	GrowingVolumes    = 8 // a new volume without a size is a pool volume that its node grows
+	Healing           = 8 // a release that crashes before it has acknowledged a write is undone with its data
 	KeptImageVolumes  = 8 // an image's VOLUME in a service with one replica is a volume
+	OlderVersionMoves = 8 // a group with max_parallel = 0 is moved and healed with the version that it runs
+	Restarts          = 8 // the leader carries out restarts of jobs and rebalancings
+	TimeoutFailures   = 8 // an allocation that exceeds max_run_duration has failed
 	UndoDelete        = 8 // a deleted volume can be adopted again for a week
 	VolumeConversion  = 8 // the leader converts directories, and stops and starts their jobs for that
 )

@@ -23,7 +23,6 @@ const (
 
 // Fault is a reason to give up.
 type Fault struct {
-	Key    string // identifies it within its allocation
 	Reason string
 	After  time.Duration // how long it must last
 }
@@ -65,18 +64,18 @@ func fatalExit(t state.TaskState) string {
 // cause of earlier ones.
 func OfTask(name string, t state.TaskState, recent bool) []Fault {
 	if reason := fatalExit(t); reason != "" && recent {
-		return []Fault{{name, fmt.Sprintf("task %q %s", name, reason), 0}}
+		return []Fault{{fmt.Sprintf("task %q %s", name, reason), 0}}
 	}
 
 	if n := len(t.Events); n > 0 && t.State == state.TaskPending && t.Events[n-1].Type == state.TaskEventMissing {
-		return []Fault{{name, fmt.Sprintf("task %q cannot start: %s", name, t.Events[n-1].Message), settleTime}}
+		return []Fault{{fmt.Sprintf("task %q cannot start: %s", name, t.Events[n-1].Message), settleTime}}
 	}
 	return nil
 }
 
 // Unplaced returns the fault of a job whose allocations cannot be placed.
 func Unplaced(b *state.Blocked) Fault {
-	return Fault{"unplaced", "an allocation cannot be placed: " + b.Reason, settleTime}
+	return Fault{"an allocation cannot be placed: " + b.Reason, settleTime}
 }
 
 // OfChecks returns a fault for each check that an allocation waits for. Unless the task listens elsewhere,
@@ -88,9 +87,9 @@ func OfChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faults []Fa
 			continue
 		}
 
-		f := Fault{c.ID, DescribeCheck(*s), g.Update.HealthyDeadline}
+		f := Fault{DescribeCheck(*s), g.Update.HealthyDeadline}
 		if s.Cause == cause.ListensElsewhere {
-			f.Key, f.After = f.Key+string(s.Cause), WrongListenerTime
+			f.After = WrongListenerTime
 		} else if !IsFailing(*s) || f.After == 0 {
 			continue
 		}
@@ -112,7 +111,7 @@ func OfChangedChecks(g *state.TaskGroup, tasks map[string]state.TaskState) (faul
 		}
 
 		if s.Cause == cause.CheckClientError {
-			faults = append(faults, Fault{c.ID, DescribeCheck(*s), WrongListenerTime})
+			faults = append(faults, Fault{DescribeCheck(*s), WrongListenerTime})
 		}
 	}
 	return faults

@@ -25,6 +25,7 @@ const (
 const (
 	AwaitsChecks     = "checks"
 	AwaitsImageCheck = "image_check"
+	AwaitsUptime     = "uptime"
 )
 
 // classify returns the state of an allocation that fills a slot, and what it awaits.
@@ -64,10 +65,14 @@ func (s *survey) classifyActive(g *state.TaskGroup, x *Alloc) (allocState, await
 		return AllocNotReady, awaits
 	case x.Resizing:
 		return AllocStabilizing, awaits
-	case s.batch, !exiting && s.isReady(g, x):
+	case s.batch:
 		return AllocRunning, awaits
+	case exiting || !s.isReady(g, x):
+		return AllocStabilizing, awaits
+	case s.lacksUptime(g, x):
+		return AllocStabilizing, AwaitsUptime
 	}
-	return AllocStabilizing, awaits
+	return AllocRunning, awaits
 }
 
 // isReady reports whether a running allocation of a service or system job is as ready as the goal requires.
@@ -92,7 +97,7 @@ func (s *survey) needsHealth(g *state.TaskGroup) bool {
 	}
 
 	r := s.Job.Rollout
-	if !s.FailFast || r == nil || !r.Fresh {
+	if !s.failsFast(g) || r == nil || !r.Fresh {
 		return false
 	}
 	_, deployed := r.Groups[g.Name]
@@ -110,7 +115,7 @@ func (s *survey) passesChecks(g *state.TaskGroup, x *Alloc) bool {
 func (s *survey) checkProgress(g *state.TaskGroup, x *Alloc) (hopeless bool, awaits string) {
 	unhealthy := x.Health == state.HealthUnhealthy
 	switch {
-	case !s.Goal.followsChange(), DeploysPods(s.Job):
+	case !s.Goal.FollowsChange(), DeploysPods(s.Job):
 		return false, ""
 	case s.Goal == Verified && unhealthy:
 		return true, ""
@@ -123,7 +128,7 @@ func (s *survey) checkProgress(g *state.TaskGroup, x *Alloc) (hopeless bool, awa
 	r := s.Job.Rollout
 	leaderDecides := r != nil && !r.Ended() && x.CreateIndex >= s.Job.JobModifyIndex
 	unhealthyInDocker := !leaderDecides && failfast.IsUnhealthyInDocker(g, x.TaskStates)
-	return unhealthy || unhealthyInDocker, AwaitsChecks
+	return unhealthy || unhealthyInDocker || s.missedHealthyDeadline(g, x), AwaitsChecks
 }
 
 // isExiting reports whether a task has failed or all tasks have exited. The allocation's status can still be running

@@ -34,7 +34,6 @@ func newSurvey(in *Input, q Query) *survey {
 		Input: in, Query: q, batch: state.RunsToEnd(in.Job.Type), slots: slotsOf(in.Allocs),
 		untargeted: map[string]bool{}, current: map[groupVersion]bool{}, groups: map[string]*state.VerdictCounts{},
 	}
-	s.FailFast = q.Goal.followsChange() && (q.FailFast || LeaderFailsFast(in.Job))
 
 	if in.Targets != nil {
 		for _, g := range in.Targets.Groups {

@@ -22,6 +22,7 @@ type fixture struct {
 func service(count int) *fixture {
 	g := state.TaskGroup{Name: "g", Count: count, Update: state.UpdateStrategy{MaxParallel: 1}}
 	f := &fixture{}
+	f.Now = int64(MinUptime)
 	f.Job = &state.Job{ID: "j", Type: state.JobTypeService, Version: 2, TaskGroups: []state.TaskGroup{g}}
 	f.Reschedules = func(string) bool { return false }
 	f.Version = func(v uint64) *state.Job {

@@ -34,13 +34,13 @@ func Goals() []string {
 	}
 }
 
-// followsChange reports whether a goal is that of a command that has changed the job.
-func (g Goal) followsChange() bool { return g == Deployed || g == Verified }
+// FollowsChange reports whether a goal is that of a command that has changed the job.
+func (g Goal) FollowsChange() bool { return g == Deployed || g == Verified }
 
 // Query says what a verdict is about.
 type Query struct {
 	Goal     Goal
-	FailFast bool // even a new job must be healthy, as with update.fail_fast
+	FailFast bool // judge all groups as with update.fail_fast
 }
 
 // Explainer is the type of sched.Explain. Only the scheduler knows the target nodes of a system or sysbatch job, and
@@ -50,7 +50,7 @@ type Explainer func(snap *state.Snapshot, namespace, jobID string, now int64) *s
 // Of returns the verdict on the current version of a job at the cluster time now.
 func Of(snap *state.Snapshot, j *state.Job, now int64, explain Explainer, q Query) state.Verdict {
 	in := Input{
-		Job: j, Status: snap.JobStatus(j), Condition: status.OfJob(snap, j),
+		Job: j, Now: now, Status: snap.JobStatus(j), Condition: status.OfJob(snap, j),
 		Version: func(v uint64) *state.Job { return snap.JobVersion(j.Namespace, j.ID, v) },
 	}
 	in.Reschedules = func(id string) bool {
@@ -68,6 +68,7 @@ func Of(snap *state.Snapshot, j *state.Job, now int64, explain Explainer, q Quer
 			ID: a.ID, Name: a.Name, TaskGroup: a.TaskGroup, Index: a.Index, JobVersion: a.JobVersion,
 			CreateIndex: a.CreateIndex, DesiredStatus: a.DesiredStatus, ClientStatus: snap.ClientStatus(a),
 			Canary: a.Canary, Health: a.Health, Ready: o.NotReady == "", Healthy: o.Healthy,
+			CreateTime: a.CreateTime, ClientModifyTime: a.ClientModifyTime,
 			OnProbation: o.Healthy && failfast.OnProbation(snap, j, a, now),
 		}
 		if a.DesiredStatus == state.DesiredRun {
@@ -81,7 +82,8 @@ func Of(snap *state.Snapshot, j *state.Job, now int64, explain Explainer, q Quer
 
 	// A batch allocation that finishes makes room for the next one, but Job.Blocked says so only after the next pass.
 	v := in.Verdict(q)
-	if v.Code == state.VerdictUnplaced && state.RunsToEnd(j.Type) {
+	givesUp := v.Code == state.VerdictFailed && q.FailFast && v.Total.Unplaced > 0
+	if (v.Code == state.VerdictUnplaced || givesUp) && state.RunsToEnd(j.Type) {
 		if slices.ContainsFunc(explain(snap, j.Namespace, j.ID, now).Groups, placesMore) {
 			v.Code, v.Reason = state.VerdictInProgress, Summary(j, v.Total)
 		}
@@ -96,10 +98,10 @@ func placesMore(g state.GroupExplanation) bool {
 	return onlyQueueWaits && empty > g.Unplaced+g.Queued+g.Delayed
 }
 
-// Input is everything that a verdict depends on. Of reads it from a snapshot, and the CLI from the responses of a
-// server that has no verdicts.
+// Input is everything that a verdict depends on. Of reads it from a snapshot.
 type Input struct {
 	Job       *state.Job
+	Now       int64  // cluster time
 	Status    string // see state.Snapshot.JobStatus
 	Condition state.JobCondition
 	Allocs    []Alloc
@@ -127,6 +129,8 @@ type Alloc struct {
 	JobVersion          uint64
 	CreateIndex         uint64
 	Canary              bool
+
+	CreateTime, ClientModifyTime int64 // cluster time
 
 	DesiredStatus, ClientStatus string
 	TaskStates                  map[string]state.TaskState // needed only if it should run

@@ -20,11 +20,9 @@ func DeploysPods(j *state.Job) bool {
 	return j.Rollout != nil && !j.Rollout.Ended() && slices.ContainsFunc(j.TaskGroups, isPod)
 }
 
-// LeaderFailsFast reports whether the leader applies update.fail_fast to all groups of a job's deployment.
-func LeaderFailsFast(j *state.Job) bool {
-	waits := func(g state.TaskGroup) bool { return !g.Update.FailFast }
-	r := j.Rollout
-	return r != nil && !r.Ended() && !j.AutoReverted() && !slices.ContainsFunc(j.TaskGroups, waits)
+// FailsFast reports whether the leader applies update.fail_fast to any group in a job's deployment.
+func FailsFast(j *state.Job) bool {
+	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return j.FailsFast(&g) })
 }
 
 // AwaitsBefore reports whether only the before_deploy command can advance a job's deployment.
@@ -44,7 +42,8 @@ func WaitsForChecks(j *state.Job, g *state.TaskGroup) bool {
 // IsRelease reports whether a job has settings that a Compose project gets only with x-drover.
 func IsRelease(j *state.Job) bool {
 	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
-		return g.Schedule != nil || g.Update.FallBackTogether || (g.Update.FailFast && g.Update.NoFallback)
+		staysOrHasData := g.Update.NoFallback || g.KeepsData()
+		return g.Schedule != nil || g.Update.FallBackTogether || (g.Update.FailFast && staysOrHasData)
 	})
 }
 

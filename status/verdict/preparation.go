@@ -10,36 +10,25 @@ import (
 )
 
 // startObstacle returns why the version cannot start while the old allocations keep running, or "". It also returns ""
-// if the leader is about to fail the deployment for that reason.
+// if the obstacle fails the deployment, which then decides.
 func (s *survey) startObstacle() string {
 	p, r := s.Condition.Preparation, s.Job.Rollout
 	if p == nil || p.Status.Error == "" || r.Failed() {
 		return s.missingPodVariable()
 	}
 
-	if !p.Status.Failed || s.leaderGivesUp(s.Job.Group(p.TaskGroup)) {
+	g := s.Job.Group(p.TaskGroup)
+	deploying := g != nil && g.RollsOut() && r != nil && r.Status == state.RolloutRunning
+	if !p.Status.Failed || (deploying && s.Job.FailsAtPreparation(g)) {
 		return ""
 	}
 	return p.Status.Error
 }
 
-// leaderGivesUp reports whether a failed preparation of a group fails the deployment at once. g may be nil.
-func (s *survey) leaderGivesUp(g *state.TaskGroup) bool {
-	r := s.Job.Rollout
-	deploying := g != nil && g.RollsOut() && r != nil && r.Status == state.RolloutRunning
-	if !deploying {
-		return false
-	}
-
-	impatient := g.Update.ProgressDeadline == 0 && g.Pod == nil
-	failsFast := g.Update.FailFast && !s.Job.AutoReverted()
-	return impatient || failsFast
-}
-
 // missingPodVariable returns which variable or key a pod lacks that was placed beside its predecessor, or "". Such a
 // pod has no preparation.
 func (s *survey) missingPodVariable() (reason string) {
-	if !DeploysPods(s.Job) || !ReplacesOlderVersion(s.Job) || s.FailFast {
+	if !DeploysPods(s.Job) || !ReplacesOlderVersion(s.Job) {
 		return ""
 	}
 
@@ -47,6 +36,7 @@ func (s *survey) missingPodVariable() (reason string) {
 	for i := range s.Allocs {
 		switch x := &s.Allocs[i]; {
 		case !x.shouldRun():
+		case s.isCurrent(x) && s.Job.FailsFast(s.Job.Group(x.TaskGroup)):
 		case s.isCurrent(x):
 			reason = cmp.Or(reason, missingVariable(x.TaskStates))
 		case x.ClientStatus == state.ClientRunning:

@@ -2,7 +2,6 @@ package verdict
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -19,7 +18,7 @@ func (in *Input) Verdict(q Query) state.Verdict {
 	v := s.count()
 	v.Deployment = OfDeployment(in.Job.Rollout)
 
-	if q.Goal.followsChange() {
+	if q.Goal.FollowsChange() {
 		v.Code, v.Reason = s.judgeChange(&v)
 	} else {
 		v.Code, v.Reason = s.judgeWait(&v)
@@ -44,9 +43,14 @@ func (s *survey) judgeChange(v *state.Verdict) (state.VerdictCode, string) {
 	}
 	code, reason := judgeCounts(s.Job, v, s.Goal)
 	if s.batch {
-		return s.judgeBatch(v, code, reason)
+		code, reason = s.judgeBatch(v, code, reason)
 	}
-	return code, reason
+
+	// After a rollback, the allocations of the failed version can still run beside the restored ones.
+	if code == state.VerdictSucceeded && s.Job.AutoReverted() && v.Total.Superseded > 0 {
+		code = state.VerdictInProgress
+	}
+	return s.judgeFaults(v, code, reason)
 }
 
 // judgeCounts combines the deployment with the counts of the allocations. An update continues while single allocations
@@ -86,7 +90,9 @@ func deploymentFails(j *state.Job, goal Goal) bool {
 	}
 
 	hasOlderVersion := ReplacesOlderVersion(j) || MayRevertPastStop(j)
-	return hasOlderVersion || r.Overdue || r.AwaitsBefore() || r.AwaitsSnapshots() || awaitsFirstDeployment(j, goal)
+	neverStarted := r.AwaitsBefore() || r.AwaitsSnapshots()
+	gaveUp := FailsFast(j) && !r.Proven
+	return hasOlderVersion || r.Overdue || neverStarted || gaveUp || awaitsFirstDeployment(j, goal)
 }
 
 // MayRevertPastStop reports whether a failure of the job's deployment brings back a version from before its last stop.
@@ -104,7 +110,7 @@ func awaitsFirstDeployment(j *state.Job, goal Goal) bool {
 }
 
 func unplacedReason(j *state.Job) string {
-	if j.Blocked == nil { // Amend may have a newer job than the counts
+	if j.Blocked == nil {
 		return ""
 	}
 	return j.Blocked.Reason
@@ -119,31 +125,4 @@ func allocFailure(j *state.Job, total state.VerdictCounts) (state.VerdictCode, s
 		return state.VerdictNotReady, ""
 	}
 	return state.VerdictAllocsFailed, ""
-}
-
-// Amend returns the verdict that v would be if some of its allocations were in other states, which are given by ID. It
-// is for the goals Deployed and Verified, and for service and system jobs.
-func Amend(j *state.Job, v state.Verdict, goal Goal, states map[string]string) state.Verdict {
-	if len(states) == 0 {
-		return v
-	}
-
-	v.Groups, v.Allocations = maps.Clone(v.Groups), slices.Clone(v.Allocations)
-	for i := range v.Allocations {
-		x := &v.Allocations[i]
-		if to, changes := states[x.ID]; changes {
-			c := v.Groups[x.TaskGroup]
-			*counter(&c, x.State)--
-			*counter(&c, to)++
-			v.Groups[x.TaskGroup], x.State = c, to
-		}
-	}
-	v.Total = sum(v.Groups)
-
-	decidedByCounts := v.Code != state.VerdictCancelled && v.Code != state.VerdictCannotStart && !AwaitsBefore(j)
-	if decidedByCounts {
-		v.Code, v.Reason = judgeCounts(j, &v, goal)
-		v.Reason = cmp.Or(v.Reason, Summary(j, v.Total))
-	}
-	return v
 }

@@ -131,7 +131,7 @@ func TestUpdate(t *testing.T) {
 			"one group's canaries are starting":  outdated().deployment(canaries(true, false)),
 			"a removed group frees its capacity": renamed(stops),
 			"the leader fails a preparation":     outdated().update(running).change(unprepared).change(failsFast),
-			"the command fails a pod":            podWithoutKey().change(asksToFailFast),
+			"the leader fails a pod":             podWithoutKey().change(failsFast),
 		},
 		state.VerdictAwaitingPromotion: {"healthy canaries": outdated().deployment(canaries(true, true))},
 		state.VerdictFailed: {
@@ -236,30 +236,13 @@ func TestOfDeployment(t *testing.T) {
 	}
 }
 
-func TestAmendKeepsWhatTheCountsDoNotDecide(t *testing.T) {
-	for want, f := range map[state.VerdictCode]*fixture{
-		state.VerdictInProgress:  current(),
-		state.VerdictFailed:      current().update(failed),
-		state.VerdictCannotStart: current().update(running).change(unprepared),
-	} {
-		v := f.verdict(Deployed)
-		got := Amend(f.Job, v, Deployed, map[string]string{"a0": AllocStabilizing})
-		if got.Code != want || got.Total.Stabilizing != 1 || got.Total.Running != 0 {
-			t.Errorf("got %+v, want %s", got, want)
-		}
-		if v.Groups["g"].Running != 1 || v.Allocations[0].State != AllocRunning {
-			t.Errorf("the original has changed to %+v", v)
-		}
-	}
-}
-
 func TestOfASnapshot(t *testing.T) {
 	twoNodes := func(*state.Snapshot, string, string, int64) *state.Explanation {
 		return &state.Explanation{Groups: []state.GroupExplanation{{TaskGroup: "main", Wanted: 2}}}
 	}
 	result := func(c *statetest.Cluster) string {
 		snap := c.Snapshot()
-		v := Of(snap, snap.Job(c.Job.Namespace, c.Job.ID), c.Now, twoNodes, Query{Goal: Deployed})
+		v := Of(snap, snap.Job(c.Job.Namespace, c.Job.ID), c.Now+int64(MinUptime), twoNodes, Query{Goal: Deployed})
 		return string(v.Code) + ": " + v.Reason
 	}
 	failedBatch := func(attempts int) statetest.Change {

@@ -30,6 +30,8 @@ const irregular: Record<string, string> = {
   "operator.recover": "Recover cluster",
   "operator.recovery-code": "Read recovery code",
   "operator.secure": "Secure cluster",
+  "restart.cancel": "Cancel a restart",
+  "restart.resume": "Resume a restart",
   "sso.begin": "Begin single sign-on",
   "sso.finish": "Single sign-on",
   "sso.pipeline": "Login of pipeline",

@@ -1,4 +1,4 @@
-// Rebalancing from the page of the nodes.
+// Rebalancing from the page of the nodes, and the progress of a restart.
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { auditPage } from "./allpages.mjs";
@@ -13,7 +13,7 @@ const source = (name, group) => `job "${name}" {
   group "app" {
     ${group}
     update { min_healthy_time = "1s" }
-    migrate { min_healthy_time = "3s" }
+    migrate { min_healthy_time = "6s" }
     task "server" {
       driver = "fake"
       resources {
@@ -69,23 +69,33 @@ describe("rebalancing", () => {
     await tab.context().close();
   });
 
-  test("the moves are made one by one, and the remaining ones can be cancelled", async () => {
+  test("a restart shows its progress on the job's page", async () => {
+    const tab = await newPage();
+    await tab.goto(`${cluster.url}/ui/jobs/db@moving`);
+    await tab.getByLabel("More actions").click();
+    await tab.getByRole("button", { name: "Restart…" }).click();
+    await tab.locator("dialog[open]").getByRole("button", { name: "Restart", exact: true }).click();
+    await tab.getByText("Restarted 1 of 1 allocation.").waitFor();
+    await tab.getByRole("button", { name: "Dismiss" }).click();
+    await tab.getByText("Restart of db").waitFor({ state: "detached" });
+    await tab.context().close();
+  });
+
+  test("the remaining moves can be cancelled, and reloading the page cancels nothing", async () => {
     const tab = await newPage();
     await tab.goto(`${cluster.url}/ui/${path}`);
     const { dialog, confirm } = await openPreview(tab);
     await dialog.getByText("drover rebalance --namespace moving").waitFor();
-    // Hold the first move until the others have been cancelled.
-    const cancel = async (route) => {
-      await tab.getByRole("button", { name: "Cancel remaining moves" }).click();
-      await route.continue();
-    };
-    await tab.route(/\/stop/, cancel, { times: 1 });
     await confirm.click();
+    await tab.getByText(/crowded\.app\[\d\] is moving from/).waitFor();
+    await tab.getByRole("button", { name: "Cancel remaining moves" }).click();
     await tab.getByText("Moved 1 of 2 allocations. The other moves were cancelled.").waitFor();
     assert.equal(await nodesOf("crowded"), 2);
 
     await openPreview(tab);
     await confirm.click();
+    await tab.getByText("Moved 0 of 1 allocation.").waitFor();
+    await tab.reload();
     await tab.getByText("Moved 1 of 1 allocation.").waitFor();
     await tab.getByText(/crowded\.app\[\d\] moved from \S+ to \S+\./).waitFor();
     assert.equal(await nodesOf("crowded"), 3);

@@ -90,6 +90,8 @@ describe("releases", () => {
   });
 
   test("a failed release shows why, and that it was rolled back", async () => {
+    // Until then, the version to return to is the one that was scaled to 0.
+    await waitUntil("v3 is deployed", async () => (await get("job/blog/deployment")).Status === "successful", 60_000);
     await cluster.workspace.drover("deploy registry.example.com/acme/payments:1 --name blog --namespace shop --detach");
     await release("v4").getByText("Failed and rolled back").waitFor();
     await release("v4").locator("p.failed").waitFor();

@@ -161,6 +161,8 @@ func (c *Restorer) step(ctx context.Context, snap *state.Snapshot,
 		next.Phase = r.Phase
 	case len(stopping) > 0:
 		err = c.checkPrimaries(snap, r)
+	case r.Phase == state.RestoreStopping && snaprestore.Acknowledged(snap, r) != "":
+		next.Phase, next.Problem = state.RestoreCanceled, snaprestore.Acknowledged(snap, r)
 	case r.Phase == state.RestoreStopping:
 		next.Phase, err = state.RestoreReplacing, c.check(ctx, snap, r)
 	default:

@@ -25,7 +25,10 @@ const (
 	idleFactor = 10
 )
 
-var errNoResponse = errors.New("did not respond")
+var (
+	errNoResponse = errors.New("did not respond")
+	errMigrating  = errors.New("a migration is running")
+)
 
 // UpdateConfig connects RunUpdates to the leader of one term.
 type UpdateConfig struct {
@@ -91,7 +94,7 @@ func (c UpdateConfig) follow(ctx context.Context, key state.JobKey, ended chan<-
 		if !mayNeedSnapshots(j) {
 			changed.Stop()
 			break
-		} else if due := snap.DueSnapshots(j); len(due) > 0 && !isConverting(snap.Volume(due[0].Volume)) {
+		} else if due := snap.DueSnapshots(j); len(due) > 0 && !mustWait(snap, j, due[0]) {
 			err = c.attempt(ctx, snap, j, due[0])
 		} else {
 			select {
@@ -113,8 +116,12 @@ func (c UpdateConfig) follow(ctx context.Context, key state.JobKey, ended chan<-
 	return ctx.Err()
 }
 
-// isConverting reports whether a volume, which may be nil, is a directory that is about to have snapshots.
-func isConverting(v *state.Volume) bool { return v != nil && v.Conversion != nil }
+// mustWait reports whether a snapshot is due but cannot be taken yet, because its volume is a directory that is being
+// converted, or is being migrated. A rollback does not wait for a migration, and proceeds without the snapshot.
+func mustWait(snap *state.Snapshot, j *state.Job, u state.UpdateSnapshot) bool {
+	v := snap.Volume(u.Volume)
+	return (v != nil && v.Conversion != nil) || (u.Awaited() && !u.Optional && snap.RunningMigration(j) != nil)
+}
 
 // attempt takes one snapshot and records the result. After a failure that will be retried, it pauses.
 func (c UpdateConfig) attempt(ctx context.Context, snap *state.Snapshot, j *state.Job, u state.UpdateSnapshot) error {
@@ -132,6 +139,9 @@ func (c UpdateConfig) attempt(ctx context.Context, snap *state.Snapshot, j *stat
 	taken, err := c.take(ctx, snap, j, u)
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if errors.Is(err, errMigrating) && !u.Optional { // no failure: the next attempt replaces the snapshot
+		return nil
 	}
 
 	cmd.Taken, cmd.Time = taken, c.Now()
@@ -217,6 +227,9 @@ func (c UpdateConfig) take(ctx context.Context, snap *state.Snapshot, j *state.J
 	if err := checkSource(snap, v); err != nil {
 		return nil, err
 	}
+	if u.Awaited() && snap.RunningMigration(j) != nil {
+		return nil, errMigrating
+	}
 
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -233,6 +246,9 @@ func (c UpdateConfig) take(ctx context.Context, snap *state.Snapshot, j *state.J
 	})
 	if err != nil {
 		return nil, explain(err, n)
+	}
+	if u.Awaited() && c.Store.Snapshot().RunningMigration(j) != nil { // another job has begun one meanwhile
+		return nil, errMigrating
 	}
 
 	for other := range snap.PoolVolumes() {

@@ -1,20 +1,23 @@
 package snaprestore
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/volumes/imagevolume"
 )
 
-// Automatic returns the restore that update.revert_data causes if the job's deployment fails now, and the groups whose
-// volumes it covers. It returns nil unless no write that the job has acknowledged can be set aside by it.
+// Automatic returns the restore that undoes the job's deployment if that fails now, and the groups whose volumes it
+// covers. It returns nil unless no write that the job has acknowledged can be set aside by it.
 func Automatic(snap *state.Snapshot, j *state.Job) (r *state.SnapshotRestore, groups []string) {
 	ro := j.Rollout
 	undecided := ro != nil && (!ro.Ended() || ro.Failed()) && !ro.Unrestored && !j.AutoReverted()
-	wanted := slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return g.Update.RevertData })
 	outdated := snap.Passive() || j.SubmitTime < snap.RestoredAt() // the version may have served since the backup
-	if !undecided || !wanted || outdated {
+	asks := func(g state.TaskGroup) bool { return g.Update.RevertData }
+	if !undecided || outdated || (len(ro.Covered) == 0 && !slices.ContainsFunc(j.TaskGroups, asks)) {
 		return nil, nil
 	}
 
@@ -40,7 +43,7 @@ func Automatic(snap *state.Snapshot, j *state.Job) (r *state.SnapshotRestore, gr
 	return r, groups
 }
 
-// Obstacle returns why update.revert_data does not restore the data that a failing version may have changed, or "".
+// Obstacle returns why the data that a failing version may have changed is not restored, or "".
 func Obstacle(snap *state.Snapshot, j *state.Job) string {
 	stable := snap.StableVersion(j, "")
 	if stable == nil || j.AutoReverted() {
@@ -48,48 +51,88 @@ func Obstacle(snap *state.Snapshot, j *state.Job) string {
 	}
 
 	for _, g := range j.TaskGroups {
-		if !g.Update.RevertData {
-			continue
-		}
-		if _, obstacle := ownSnapshots(snap, j, stable, g.Name); obstacle != "" {
-			return fmt.Sprintf("revert_data does not apply to group %q, because %s", g.Name, obstacle)
+		if _, obstacle := ownSnapshots(snap, j, stable, g.Name); obstacle != "" && !hasServed(snap, j, g.Name) {
+			return fmt.Sprintf("the data of group %q is not restored, because %s", g.Name, obstacle)
 		}
 	}
 	return ""
 }
 
-// ownSnapshots returns the snapshots of the volumes that only a group writes to, if it has not been ready since.
-// Otherwise it returns why not, unless there is nothing to restore. The group may have had another name.
+// hasServed reports whether a group is healthy with the job's version, so that it has not caused the failure.
+func hasServed(snap *state.Snapshot, j *state.Job, group string) bool {
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		if a.TaskGroup == group && a.JobVersion == j.Version && snap.Healthy(a) {
+			return true
+		}
+	}
+	return false
+}
+
+// heals reports whether a group returns with its data if it can. Kubernetes never rolls back a pod by itself.
+func heals(g *state.TaskGroup) bool {
+	keepsFailed := (g.Update.NoFallback && !g.Update.FallBackTogether) || g.Pod != nil
+	return g.RollsOut() && (!keepsFailed || g.Update.RevertData || g.Update.NewerImages == state.NewerImagesAuto)
+}
+
+// MayFollow reports whether a restore may follow the failure of a job's deployment, as far as the job alone tells.
+func MayFollow(j *state.Job) bool {
+	isUsed := func(u state.UpdateSnapshot) bool { return u.Used && u.AfterStop }
+	mayHeal := func(g state.TaskGroup) bool { return g.KeepsData() && heals(&g) && !j.Rollout.Groups[g.Name].WasReady }
+	hasSnapshot := j.Rollout != nil && slices.ContainsFunc(j.Rollout.Snapshots, isUsed)
+	return hasSnapshot && slices.ContainsFunc(j.TaskGroups, mayHeal)
+}
+
+// ownSnapshots returns the snapshots that undo all that a group has written since the stable version, if no client has
+// been told of those writes. Otherwise it returns why not, unless there is nothing to restore. The group may have had
+// another name.
 func ownSnapshots(snap *state.Snapshot, j, stable *state.Job,
 	group string) (volumes []state.RestoredSnapshot, obstacle string) {
 	g := j.Group(group)
 	unchanged := stable.Group(group) != nil && state.SameWork(stable, j, group)
-	if !g.Update.RevertData || (unchanged && !overtakesUpdate(snap, j, group)) {
+	if !heals(g) || (unchanged && !overtakesUpdate(snap, j, group)) {
 		return nil, ""
 	}
 
+	// The volumes are restored all or none, because they would not match otherwise.
 	for _, u := range snap.SnapshotsAfter(j, stable.Version) {
 		if !u.Used || !writesTo(snap, j, g, u.Volume) {
 			continue
 		}
-
-		_, name := state.SplitVolumeKey(u.Volume)
-		if otherWriter(snap, j, group, u.Volume) != nil {
-			obstacle = fmt.Sprintf("another group also writes to volume %q", name)
-		} else if flaw := snapshotFlaw(snap, j, stable, u); flaw != "" {
-			return nil, fmt.Sprintf("volume %q %s", name, flaw) // the group's other volumes would not match this one
-		} else {
-			volumes = append(volumes, restored(u))
+		if flaw := snapshotFlaw(snap, j, stable, u); flaw != "" && obstacle == "" {
+			_, name := state.SplitVolumeKey(u.Volume)
+			obstacle = fmt.Sprintf("volume %q %s", name, flaw)
 		}
+		volumes = append(volumes, restored(u))
 	}
 	if len(volumes) == 0 {
+		return nil, ""
+	}
+
+	obstacle = cmp.Or(otherData(snap, j, g), obstacle, mayHaveAnswered(snap, j, stable.Version+1, group))
+	if obstacle != "" {
 		return nil, obstacle
 	}
 
-	if obstacle = mayHaveServed(snap, j, stable, group); obstacle != "" {
-		return nil, obstacle
+	// The rollback would have the count of a superseded attempt, and so start a version that a user has stopped.
+	mayRefill := j.Version > stable.Version+1 && j.Rollout.Groups[group].Count > 0 && stable.Group(group) != nil
+	if mayRefill && readHistory(snap, j, stable, group).emptiedBy() != nil {
+		return nil, "the old version was scaled to 0"
 	}
 	return volumes, ""
+}
+
+// otherData returns why a group has data that a restore of its own pool volumes does not undo, or "".
+func otherData(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) string {
+	if name, other := SharedVolume(snap, j, g); other != nil {
+		return fmt.Sprintf("another group also writes to volume %q", name)
+	}
+	if name := Unsaved(snap, j, g); name != "" {
+		return fmt.Sprintf("volume %q has no snapshot", name)
+	}
+	if j.WritesToNode(g) {
+		return "it also writes to a bind mount or a sticky disk"
+	}
+	return ""
 }
 
 // overtakesUpdate reports whether a version has interrupted the deployment of other tasks in a group, whose changes to
@@ -115,21 +158,93 @@ func snapshotFlaw(snap *state.Snapshot, j, stable *state.Job, u state.UpdateSnap
 	return ""
 }
 
-// mayHaveServed returns why a group may have acknowledged writes since the stable version, or "".
-func mayHaveServed(snap *state.Snapshot, j, stable *state.Job, group string) string {
-	for d := range snap.Deployments(j) {
-		switch g := d.Job.Group(group); {
-		case d.Job.Version <= stable.Version:
-		case g == nil || !g.Update.RevertData:
-			return fmt.Sprintf("version %d did not set it", d.Job.Version)
-		case d.Rollout.Groups[group].WasReady:
-			return fmt.Sprintf("version %d has been ready, and may have acknowledged writes", d.Job.Version)
+// mayHaveAnswered returns why a group may have acknowledged writes in the versions from first on, or may be about to.
+// It returns "" only if the nodes have ruled that out. They cannot before the upgrade to level 8 is finalized, so a
+// group with revert_data is then judged by its readiness, as it has asked for.
+func mayHaveAnswered(snap *state.Snapshot, j *state.Job, first uint64, group string) string {
+	nodesReport := snap.Level() >= feature.Healing
+	isRecorded := func(v *state.Job) bool {
+		if nodesReport {
+			return len(v.Rollout.Covered) > 0
+		}
+		return v.Group(group) != nil && v.Group(group).Update.RevertData
+	}
+
+	// Each version's rollout remembers its allocations that have ended.
+	for version := first; version <= j.Version; version++ {
+		v := j
+		if version < j.Version {
+			v = snap.JobVersion(j.Namespace, j.ID, version)
+		}
+
+		if v == nil || v.Rollout == nil || !isRecorded(v) {
+			return fmt.Sprintf("it is not known whether version %d has acknowledged writes", version)
+		}
+		if progress, observed := v.Rollout.Groups[group]; progress.WasReady || !observed {
+			return fmt.Sprintf("version %d may have acknowledged writes", version)
+		}
+	}
+
+	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+		if a.TaskGroup != group || a.JobVersion < first || a.CreateIndex < j.CreateIndex {
+			continue
+		}
+
+		switch status := snap.ClientStatus(a); {
+		case status == state.ClientLost, status == state.ClientUnknown:
+			return fmt.Sprintf("version %d may have acknowledged writes on lost node %s", a.JobVersion, a.NodeName)
+		case nodesReport && a.MayHaveAcknowledged(), imagevolume.Kept(a):
+			return fmt.Sprintf("version %d may have acknowledged writes", a.JobVersion)
+		case runsSteadily(a):
+			return fmt.Sprintf("version %d is running", a.JobVersion)
 		}
 	}
 	return ""
 }
 
-// SharedVolume returns a volume that a group writes to and that revert_data does not restore, with the job whose group
+// runsSteadily reports whether an allocation runs and has not crashed. It may work although its check fails.
+func runsSteadily(a *state.Alloc) (runs bool) {
+	for _, t := range a.TaskStates.Map() {
+		if t.Failed || t.Restarts > 0 {
+			return false
+		}
+		runs = runs || t.State == state.TaskRunning
+	}
+	return runs
+}
+
+// Acknowledged returns why an automatic restore must be canceled although its allocations have stopped, or "". A task
+// that was crashing may have started to work after the report that led to the restore.
+func Acknowledged(snap *state.Snapshot, r *state.SnapshotRestore) string {
+	if !r.Automatic {
+		return ""
+	}
+
+	reverted := r.Jobs[0]
+	j := snap.Job(reverted.Namespace, reverted.ID)
+	if j == nil {
+		return "the job was purged"
+	}
+
+	failed := versionBefore(snap, j, r.CreateIndex)
+	if failed == nil {
+		return "the failed version is no longer known"
+	}
+
+	for i := range failed.TaskGroups {
+		g := &failed.TaskGroups[i]
+		writes := func(v state.RestoredSnapshot) bool { return writesTo(snap, failed, g, v.Volume) }
+		if !slices.ContainsFunc(r.Volumes, writes) {
+			continue
+		}
+		if why := mayHaveAnswered(snap, failed, reverted.UndoneFrom, g.Name); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// SharedVolume returns a volume that a group writes to and that is not restored automatically, with the job whose group
 // also writes to it. other is nil if there is none.
 func SharedVolume(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) (name string, other *state.Job) {
 	for _, r := range j.VolumeRequests(g) {

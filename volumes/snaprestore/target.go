@@ -139,30 +139,6 @@ func ErrNoSnapshot(kind, name string) error {
 		"volume; revert it without --data: %w", kind, name, state.ErrConflict)
 }
 
-// Advice returns the commands that undo what a job's latest update may have done to the data, if that has failed.
-// format writes a command line for the reader's namespace and region.
-func Advice(j *state.Job, format func(verb, namespace, id string) string) (advice []state.Suggested) {
-	r := j.Rollout
-	if r == nil || r.Latest == nil || !(r.Failed() || j.AutoReverted()) {
-		return nil
-	}
-
-	u, command := r.Latest, RevertCommand(j, format)
-	text := fmt.Sprintf("Version %d may have changed the data. To ", u.Version)
-	switch _, err := latestUpdate(j); {
-	case err == nil:
-		text += "return to the data from before it and set later writes aside, run"
-		advice = append(advice, state.Suggested{Text: text, Command: command})
-	case u.Ambiguous && !u.Restored && r.UpdateRan():
-		return []state.Suggested{{Text: text + "list the snapshots that you can return to, run", Command: command}}
-	}
-
-	if u.Earlier != nil && !u.Restored {
-		advice = append(advice, earlierAttempts(j, format))
-	}
-	return advice
-}
-
 // RevertCommand returns the command that undoes a job's latest update together with its data. See Advice for format.
 func RevertCommand(j *state.Job, format func(verb, namespace, id string) string) string {
 	if j.Stack != "" {

@@ -78,7 +78,7 @@ func commonParameters() map[string]queryParameter {
 		"volume":        {text, "a VolumeDataRequest as JSON"},
 		"variable":      {text, "also report whether the caller may write the variable with this path"},
 		"reason":        {text, "why the deployment failed"},
-		"fail_fast":     {flag, "require even a new job to be healthy, as update.fail_fast does"},
+		"fail_fast":     {flag, "apply update.fail_fast to all groups"},
 		"goal":          {text, "deployed (the default), verified, running, complete, healthy, dead or stopped"},
 		"tag":           {text, "name of a tag"},
 		"version":       {number, "version of the job; defaults to the current version"},

@@ -361,17 +361,14 @@ func (t *trial) timeLimitActs(ctx context.Context) error {
 	})
 }
 
-// hasTimedOut checks that a task's allocation has completed or, with fail_on_timeout, failed and been rescheduled.
+// hasTimedOut checks that a task's allocation has failed and, only with fail_on_timeout, been rescheduled.
 func hasTimedOut(o *outcome, t runningTask) error {
 	i := slices.IndexFunc(o.allocs, func(a api.AllocListItem) bool { return a.ID == t.allocID() })
 	if i < 0 || t.isIn(o.processes()) {
 		return errors.New("it is still running, or its allocation is not listed")
 	}
 
-	a, want := o.allocs[i], state.ClientComplete
-	if t.group.FailOnTimeout {
-		want = state.ClientFailed
-	}
+	a, want := o.allocs[i], state.ClientFailed
 	if a.ClientStatus != want {
 		return fmt.Errorf("its allocation is %s (%s), want %s", a.ClientStatus, a.ClientDescription, want)
 	}

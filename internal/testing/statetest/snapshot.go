@@ -57,7 +57,9 @@ func (c *Cluster) Store() *state.Store {
 	writeTable[state.Peer](f, "peers")
 	writeTable[state.RegistryLogin](f, "registry-logins")
 	writeTable[state.StackSource](f, "stack-sources")
+	writeTable[state.SnapshotRestore](f, "snapshot-restores")
 	writeTable[state.ImageCheck](f, "image-checks")
+	writeTable[state.Restart](f, "restarts")
 	if f.records != preamble+len(c.rows) {
 		c.T.Fatal("a row belongs to a table that Cluster.Store does not list")
 	}

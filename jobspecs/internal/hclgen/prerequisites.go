@@ -1,9 +1,6 @@
 package hclgen
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // Prerequisites lists what the agents' configuration must allow before nodes accept the job.
 type Prerequisites struct {
@@ -14,8 +11,6 @@ type Prerequisites struct {
 	Privileged bool
 	Unconfined bool
 	HostPaths  bool
-
-	KillTimeout time.Duration // 0 if the default limit suffices
 }
 
 // NewPrerequisites returns an empty list.
@@ -26,9 +21,8 @@ func NewPrerequisites() *Prerequisites {
 // Config returns the required agent configuration, which may be empty.
 func (p *Prerequisites) Config(defaultCaps []string) []byte {
 	var top Body
-	if len(p.Volumes) > 0 || len(p.Networks) > 0 || p.KillTimeout > 0 {
+	if len(p.Volumes) > 0 || len(p.Networks) > 0 {
 		client := top.Block("client")
-		client.SetNonEmpty("max_kill_timeout", p.KillTimeout)
 		for _, name := range sorted(p.Volumes) {
 			client.Block("host_volume", name).Set("path", "/srv/"+name)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/order"
 	"github.com/drover-io/drover/volumes/locality"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // Retention periods, in cluster time, and limits of garbage collection.
@@ -183,7 +184,7 @@ func (c *collector) dependsOnOthers(k state.JobKey) bool {
 // alive, and when the last one finished.
 func (c *collector) superseded(j *state.Job, data map[*state.Alloc]bool) (out []*state.Alloc, alive bool,
 	latest int64) {
-	last, disks := c.newest(j), c.withDisk(j)
+	last, disks, evidence := c.newest(j), c.withDisk(j), snaprestore.Evidence(c.snap, j)
 	latest = j.SubmitTime
 	if j.Runs != nil {
 		latest = max(latest, j.Runs.Stopped)
@@ -195,7 +196,7 @@ func (c *collector) superseded(j *state.Job, data map[*state.Alloc]bool) (out []
 		case !finished:
 			alive = true
 		case c.precedesUnstarted(a, last[order.SlotOf(a)]):
-		case last[order.SlotOf(a)] != a && !data[a] && !disks[a]:
+		case last[order.SlotOf(a)] != a && !data[a] && !disks[a] && !evidence[a]:
 			out = append(out, a)
 		}
 	}

@@ -3,7 +3,9 @@ package histories
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/drover-io/drover/apply"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
@@ -16,14 +18,32 @@ type event struct {
 	act     func(w *world)
 }
 
-func events() []event { return slices.Concat(edits(), commands(), faults(), dataEvents()) }
+func events() []event { return append(generalEvents(), optionalEvents()...) }
+
+func generalEvents() []event { return slices.Concat(edits(), commands(), faults(), poolEvents()) }
+
+// eventsOf returns the events that the enumeration applies to a job.
+func eventsOf(s *shape) []event {
+	if s.events == "" {
+		return generalEvents()
+	}
+
+	var own []event
+	for _, name := range strings.Fields(s.events) {
+		own = append(own, events()[slices.IndexFunc(events(), func(e event) bool { return e.name == name })])
+	}
+	return own
+}
+
+// running reports whether the job can be edited.
+func running(w *world) bool { return !w.app().Stop && !w.isRestoring() }
+
+func newImage(image string) func(*world, *file) {
+	return func(w *world, f *file) { f.image, f.revision = image, w.nextRevision() }
+}
 
 func edits() []event {
-	running := func(w *world) bool { return !w.app().Stop && !w.isRestoring() }
 	hasCheck := func(w *world) bool { return running(w) && !w.periodic }
-	newImage := func(image string) func(*world, *file) {
-		return func(w *world, f *file) { f.image, f.revision = image, w.nextRevision() }
-	}
 
 	return []event{
 		{name: "update", applies: running, edit: newImage(imageGood)},
@@ -58,7 +78,7 @@ func commands() []event {
 			name: "scale-down", applies: func(w *world) bool { return scalable(w) && count(w) > 1 },
 			act: func(w *world) { w.scale(count(w) - 1) },
 		},
-		{name: "promote", applies: (*world).awaitsPromotion, act: (*world).promote},
+		{name: "promote", applies: (*world).awaitsPromotion, act: func(w *world) { w.steer(state.RolloutPromote) }},
 		{
 			name: "stop", applies: func(w *world) bool { return !w.app().Stop },
 			act: func(w *world) {
@@ -66,18 +86,8 @@ func commands() []event {
 				w.stoppedAt = w.snap.Index()
 			},
 		},
-		{
-			name: "start", applies: func(w *world) bool { return w.app().Stop },
-			act: func(w *world) { w.decide(state.RegisterJob{Job: w.storedSpec(), Time: w.now}) },
-		},
-		{
-			// The moves of pool volumes are not simulated.
-			name:    "drain",
-			applies: func(w *world) bool { return w.drainedNode() == nil && w.target() != nil && !w.pool },
-			act: func(w *world) {
-				w.decide(state.SetDrain{NodeID: w.target().NodeID, Drain: &state.Drain{}, Time: w.now})
-			},
-		},
+		{name: "start", applies: func(w *world) bool { return w.app().Stop }, act: (*world).startJob},
+		{name: "drain", applies: (*world).mayDrain, act: func(w *world) { w.drain(state.Drain{}) }},
 		{
 			name: "compete", applies: func(w *world) bool { return !w.hasRival() },
 			act: func(w *world) { w.scaleRival(w.totalCapacity()) },
@@ -98,10 +108,7 @@ func faults() []event {
 		},
 		{
 			name: "node-down", applies: func(w *world) bool { return w.downNode() == nil && w.target() != nil },
-			act: func(w *world) {
-				change := state.NodeStatusChange{NodeID: w.target().NodeID, Boot: 1, Status: state.NodeStatusDown}
-				w.must(state.SetNodeStatus{Term: 1, Changes: []state.NodeStatusChange{change}, Time: w.now})
-			},
+			act: func(w *world) { w.markDown(w.snap.Node(w.target().NodeID)) },
 		},
 		{name: "node-up", applies: func(w *world) bool { return w.downNode() != nil }, act: (*world).restoreNode},
 		{
@@ -109,6 +116,36 @@ func faults() []event {
 			name: "revoke-login", applies: func(w *world) bool { return w.singleton && !w.revoked },
 			act: func(w *world) { w.revoked = true },
 		},
+	}
+}
+
+// optionalEvents returns the events that happen only to the jobs that name them.
+func optionalEvents() []event {
+	deploys := func(w *world) bool {
+		return running(w) && w.app().Rollout != nil && w.app().Rollout.Status == state.RolloutRunning
+	}
+
+	return []event{
+		{name: "update-failing", applies: running, edit: newImage(imageFailing)},
+		{
+			name: "update-unready", applies: running, // the release works, but its check does not
+			edit: func(w *world, f *file) { f.revision, f.path = w.nextRevision(), wrongPath },
+		},
+		{
+			name: "revert", applies: func(w *world) bool { return running(w) && w.submitted != w.good },
+			edit: func(*world, *file) {},
+		},
+		{name: "pause", applies: deploys, act: func(w *world) { w.steer(state.RolloutPause) }},
+		{name: "fail", applies: deploys, act: func(w *world) { w.steer(state.RolloutFail) }},
+		{
+			name: "scale-to-0", applies: func(w *world) bool { return running(w) && w.wanted(mainGroup) > 0 },
+			act: func(w *world) { w.scale(0) },
+		},
+		{
+			name: "force-drain", applies: (*world).mayDrain,
+			act: func(w *world) { w.drain(state.Drain{Deadline: w.now}) },
+		},
+		{name: "power-cut", applies: func(w *world) bool { return w.downNode() == nil }, act: (*world).cutPower},
 	}
 }
 
@@ -124,6 +161,7 @@ func (w *world) nextRevision() int { return w.revisions + 1 }
 // submit does what `drover job run` does.
 func (w *world) submit(f file) {
 	w.submitted, w.revisions = f, max(w.revisions, f.revision)
+	w.recordRelease(f.taggedImage())
 
 	mainOnly := f
 	mainOnly.side = ""
@@ -144,11 +182,30 @@ func specOf(old *state.Job) *state.Job {
 	return &j
 }
 
-// scale does what `drover job scale` does. The user puts the count in the job file too.
+// startJob does what `drover job start` does.
+func (w *world) startJob() {
+	j, _ := apply.SpecToStart(w.snap, w.app())
+	if j == nil {
+		j = w.storedSpec()
+	}
+	w.decide(state.RegisterJob{Job: j, Time: w.now})
+}
+
+// scale does what `drover job scale` does. The user puts the count in the job file too, unless it is 0. That takes a
+// faulty release out of service until the next one.
 func (w *world) scale(count int) {
+	w.refilled = count > 0
+	if count == 0 {
+		w.retired = nil
+		for _, r := range w.releases {
+			w.retired = append(w.retired, r.image)
+		}
+	} else {
+		w.good.count, w.submitted.count = count, count
+	}
+
 	j := w.storedSpec()
 	j.Group(mainGroup).Count, j.Reason = count, fmt.Sprintf("scaled to %d", count)
-	w.good.count, w.submitted.count = count, count
 	w.decide(state.RegisterJob{Job: j, Scales: true, Time: w.now})
 }
 
@@ -157,10 +214,20 @@ func (w *world) awaitsPromotion() bool {
 	return r != nil && r.Status == state.RolloutRunning && r.Groups[mainGroup].Ready && !r.Groups[mainGroup].Promoted
 }
 
-func (w *world) promote() {
-	w.decide(state.SteerRollout{
-		Namespace: namespace, JobID: subject, JobVersion: w.app().Version, Do: state.RolloutPromote, Time: w.now,
-	})
+func (w *world) isPaused() bool {
+	r := w.app().Rollout
+	return r != nil && r.Status == state.RolloutPaused
+}
+
+func (w *world) steer(do string) {
+	w.decide(state.SteerRollout{Namespace: namespace, JobID: subject, JobVersion: w.app().Version, Do: do, Time: w.now})
+}
+
+func (w *world) mayDrain() bool { return w.drainedNode() == nil && w.target() != nil }
+
+func (w *world) drain(d state.Drain) {
+	w.forced = d.Deadline != 0
+	w.decide(state.SetDrain{NodeID: w.target().NodeID, Drain: &d, Time: w.now})
 }
 
 func (w *world) hasRival() bool { return w.snap.Job(namespace, rival).TaskGroups[0].Count > 0 }
@@ -188,10 +255,12 @@ func (w *world) launch() {
 }
 
 // target returns the allocation that faults affect: the main group's oldest running one with the lowest index, or nil.
+// In an ordered group it has the highest, which is updated first.
 func (w *world) target() (first *state.Alloc) {
+	precedes := func(a *state.Alloc) bool { return a.Index != first.Index && (a.Index > first.Index) == w.perSlot }
 	for _, a := range w.allocs() {
 		runs := a.ClientStatus == state.ClientRunning && isLive(w.snap, a)
-		if runs && a.TaskGroup == mainGroup && (first == nil || a.Index < first.Index) {
+		if runs && a.TaskGroup == mainGroup && (first == nil || precedes(a)) {
 			first = a
 		}
 	}
@@ -218,6 +287,34 @@ func (w *world) downNode() *state.Node {
 
 func (w *world) drainedNode() *state.Node {
 	return w.findNode(func(n *state.Node) bool { return n.Eligibility != state.NodeEligible })
+}
+
+func (w *world) markDown(n *state.Node) {
+	change := state.NodeStatusChange{NodeID: n.ID, Boot: n.Boot, Status: state.NodeStatusDown}
+	w.must(state.SetNodeStatus{Term: 1, Changes: []state.NodeStatusChange{change}, Time: w.now})
+}
+
+// cutPower takes the node with the data down for longer than a deployment waits. After its boot, the tasks that it was
+// running start again.
+func (w *world) cutPower() {
+	n := *w.snap.Node(w.dataNode())
+	w.markDown(&n)
+	w.run(settleTime, nil)
+
+	w.logf("node %s boots", n.ID)
+	n.Boot++
+	n.BootID = fmt.Sprint("boot", n.Boot)
+	w.must(state.RegisterNode{Node: &n, Time: w.now})
+
+	var restarted []state.AllocReport
+	for a := range w.snap.AllocsByNode(n.ID) {
+		if a.ClientStatus == state.ClientRunning && !a.TerminalDesired() {
+			restarted = append(restarted, *w.running(a, state.CheckPending, a.Health))
+		}
+	}
+	if len(restarted) > 0 {
+		w.must(state.Report{Nodes: []state.NodeReport{w.reportOf(n.ID, restarted...)}, Time: w.now})
+	}
 }
 
 func (w *world) restoreNode() {

@@ -45,6 +45,7 @@ func TestLongHistories(t *testing.T) {
 		"no-deployment/spare scale-up@0 node-down@0 change-check update",
 		"no-deployment/spare crash crash@0 scale-down drain",
 		"no-deployment/spare scale-up@0 node-down scale-down change-check",
+		"no-deployment/spare update-unpreparable drain update",
 		"recreate/full scale-down@0 node-down@0 update@1",
 		"recreate/full scale-up crash scale-down@1 update-unpreparable",
 		"recreate/full scale-up crash scale-down@1 update-too-large",
@@ -55,6 +56,19 @@ func TestLongHistories(t *testing.T) {
 		"three/full update@1 node-down@0 update-too-large update",
 		"two/full scale-up update@1 update-too-large@1 update",
 		"system/full update@1 update-too-large@1 stop@0 start",
+		"recreate/full update@1 update-too-large",
+		"default/spare update@5 power-cut",
+		"default/spare update-crashing@6 stop start",
+		"default/spare scale-to-0 update-crashing",
+		"default/spare scale-to-0@0 update-crashing@2 update-crashing",
+		"default/spare update@5 update-crashing",
+		"default/spare update@5 update@4 power-cut",
+		"ordered/spare update@6 update-crashing@5 crash",
+		"revert-data/spare update-unready crash",
+		"ordered/spare update@6 pause drain",
+		"migration/spare scale-to-0 update",
+		"only-canary/spare update crash@0 update",
+		"all-at-once/full update-too-large force-drain",
 	} {
 		if o := replayNamed(t, history); len(o.violations) > 0 {
 			t.Errorf("%s:\n%s", history, o.trace.String())
@@ -155,12 +169,22 @@ func explore(s *scenario, length int) *exploration {
 	x.discover(&first)
 	x.root = first.vertex
 
-	all, frontier := events(), []moment{first}
+	// Most of the time goes into the last event, so CI tries only a third of those.
+	thirds := 3
+	if length >= 3 {
+		thirds = tier.Repeats(3, 1)
+	}
+
+	all, frontier := eventsOf(&s.shape), []moment{first}
 	for depth := 1; depth <= length; depth++ {
 		var next []moment
-		for _, from := range frontier {
+		for n, from := range frontier {
 			for i := range all {
-				// Most of the time goes into the last event. Only short histories also repair the job in its middle.
+				if depth == length && (n+i)%3 >= thirds {
+					continue
+				}
+
+				// Only short histories also repair the job in the middle of the last event.
 				found := x.follow(&from, &all[i], depth < max(length, 3))
 				if depth < length {
 					next = append(next, found...)
@@ -248,6 +272,7 @@ func (m *moment) check() {
 	if m.settled {
 		m.checkOverlap()
 		m.checkFallback()
+		m.checkReplaced()
 		m.checkRollback()
 		m.checkSettledReports()
 	} else {
@@ -269,14 +294,19 @@ func (m *moment) begin(e *event) world {
 }
 
 // after returns moments at which an event is still being handled, and last the one at which the cluster has settled.
-// Unless allSteps is set, it returns only the first moment at which an allocation is starting, stopping or failed.
+// Unless allSteps is set, it returns only the first moment at which an allocation is starting, stopping or failed, and
+// for the focused jobs also the first at which another release has migrated a volume.
 func (m *moment) after(e *event, allSteps bool) (moments []moment) {
 	w := m.begin(e)
 	awaitsUpdate := e.edit != nil && w.expectsUpdate()
+	awaitsMigration := w.volume && w.events != ""
 
 	w.run(settleTime, func(step int) bool {
 		awaitsUpdate = awaitsUpdate && !w.isUpdated()
-		if allSteps || (len(moments) == 0 && w.isBusy(m.snap)) {
+		migrated := awaitsMigration && w.lastWriters() != m.lastWriters()
+		awaitsMigration = awaitsMigration && !migrated
+
+		if allSteps || migrated || (len(moments) == 0 && w.isBusy(m.snap)) {
 			moments = append(moments, moment{world: w, history: m.extended(e.name + "@" + strconv.Itoa(step))})
 		}
 		return true

@@ -13,7 +13,8 @@ import (
 func (w *world) key() string {
 	k := keyWriter{w: w}
 	j := w.app()
-	fmt.Fprintln(&k, w.revoked, w.hasRival(), w.hasServed, len(w.promises), len(w.abandoned), j.Stop, j.Blocked != nil)
+	fmt.Fprintln(&k, w.revoked, w.hasRival(), w.hasServed(), len(w.promises), len(w.abandoned))
+	fmt.Fprintln(&k, j.Stop, j.Blocked != nil, w.forced, len(w.retired) > 0, len(w.retired) > 0 && w.refilled)
 
 	k.writeJob(j)
 	k.writeJob(w.job(w.good))
@@ -33,7 +34,7 @@ func (w *world) key() string {
 	for n := range w.snap.Nodes() {
 		fmt.Fprintln(&k, n.Status, n.Eligibility, n.Drain != nil, w.rivalsOn(n.ID))
 	}
-	if w.pool {
+	if w.volume {
 		k.writeData()
 	}
 	k.writeAllocs()

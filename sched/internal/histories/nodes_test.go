@@ -8,11 +8,11 @@ import (
 )
 
 // The simulated nodes keep no state: each step derives their next reports from their last ones. A node that is down is
-// only unreachable, so its allocations are intact when it returns.
+// only unreachable, so its allocations are intact when it returns, unless it has lost power.
 
 const (
-	volumeNode = "a"
-	fenceAfter = 5 * time.Second // after the node was marked down
+	directoryNode = "a"             // has the volume that is not in a pool
+	fenceAfter    = 5 * time.Second // after the node was marked down
 )
 
 func newNode(i, units int) *state.Node {
@@ -70,7 +70,7 @@ func (w *world) stepNodes() (changed bool, timer int64) {
 }
 
 func (w *world) reportOf(nodeID string, allocs ...state.AllocReport) state.NodeReport {
-	return state.NodeReport{NodeID: nodeID, Boot: 1, Seq: w.snap.Index(), Allocs: allocs}
+	return state.NodeReport{NodeID: nodeID, Boot: w.snap.Node(nodeID).Boot, Seq: w.snap.Index(), Allocs: allocs}
 }
 
 // fence ends the leases on a node that is down, or returns when they will end.
@@ -121,8 +121,10 @@ func (w *world) advance(a *state.Alloc) (next *state.AllocReport, timer int64) {
 	g := groupOf(w.snap, a)
 	p, check := programOf(g), checkStatus(g, a)
 	switch {
-	case p.is(imageCrashing):
+	case p.is(imageCrashing), p.is(imageFailing) && w.answers(w.snap, a):
 		return w.ended(a, state.ClientFailed, state.TaskEventTerminated), 0
+	case w.migrates && a.JobID != subject: // the before_deploy command
+		return w.ended(a, state.ClientComplete, state.TaskEventTerminated), 0
 	case p.path == "":
 		return nil, 0
 	case p.path == wrongPath && check != state.CheckCritical:
@@ -164,6 +166,7 @@ func (w *world) missedDeadline(a *state.Alloc) (next *state.AllocReport, timer i
 
 func (w *world) running(a *state.Alloc, check string, health state.Health) *state.AllocReport {
 	task := state.TaskState{State: state.TaskRunning, StartedAt: a.CreateTime, AppliedIndex: a.VariablesIndex}
+	task.Unacknowledged = w.hasNeverAnswered(a)
 	checks := groupOf(w.snap, a).Checks()
 	for _, c := range checks {
 		task.Checks = append(task.Checks, state.CheckState{ID: c.ID, Name: c.Name, Status: check})
@@ -184,13 +187,20 @@ func (w *world) ended(a *state.Alloc, status, event string) *state.AllocReport {
 		Events: []state.TaskEvent{{Type: event, Time: w.now}},
 	}
 	if a.ClientStatus == state.ClientRunning {
-		task.StartedAt = a.CreateTime
+		task.StartedAt, task.Unacknowledged = a.CreateTime, w.hasNeverAnswered(a)
 	}
 	if status == state.ClientFailed {
 		task.Failed, task.Events[0].ExitCode = true, 1
 		task.Events = append(task.Events, state.TaskEvent{Type: state.TaskEventNotRestarting, Time: w.now})
 	}
 	return &state.AllocReport{ID: a.ID, Status: status, Tasks: map[string]state.TaskState{"main": task}}
+}
+
+// hasNeverAnswered reports whether the node can tell that no client has had an answer from an allocation with a volume.
+// That may cease to be true right after the report.
+func (w *world) hasNeverAnswered(a *state.Alloc) bool {
+	wasSilent := a.ClientStatus == state.ClientPending || a.TaskStates.Map()["main"].Unacknowledged
+	return w.volume && wasSilent && !w.answers(w.snap, a)
 }
 
 // checkStatus returns the reported status of the group's check, or "" if the node has not run that check.

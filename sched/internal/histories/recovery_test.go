@@ -1,6 +1,7 @@
 package histories
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -27,6 +28,9 @@ func (w world) checkRecovery() {
 		w.scaleRival(0)
 	}
 
+	if w.isPaused() {
+		w.steer(state.RolloutResume)
+	}
 	if w.pool { // a deployment that waits for a snapshot may be about to fail
 		w.stepPool()
 	}
@@ -47,7 +51,7 @@ func (w world) checkRecovery() {
 
 	w.run(maxPause, nil)
 	if w.awaitsPromotion() {
-		w.promote()
+		w.steer(state.RolloutPromote)
 		w.run(maxPause, nil)
 	}
 	if w.periodic {
@@ -105,13 +109,29 @@ func (w *world) checkNextRun() {
 	}
 }
 
-// recordServing notes whether the main group has had all its allocations healthy.
+// recordServing notes the release with which all allocations of the main group are healthy. Except for the focused
+// jobs, it only matters that there has been one.
 func (w *world) recordServing() {
-	if !w.hasServed && !w.periodic {
-		a := w.target()
-		w.hasServed = a != nil && a.Health == state.HealthHealthy
+	if w.periodic || (w.hasServed() && w.events == "") {
+		return
+	}
+
+	a, healthy := w.target(), 0
+	if a == nil || w.programOf(a).image == w.late { // no deployment has watched that release work
+		return
+	}
+	for _, b := range w.allocs() {
+		if sameGroup(a, b) && isLive(w.snap, b) && b.Health == state.HealthHealthy && w.programOf(b) == w.programOf(a) {
+			healthy++
+		}
+	}
+	if healthy >= w.wanted(mainGroup) {
+		image := w.programOf(a).image
+		w.served = release{image, w.releaseOf(image, a.CreateIndex)}
 	}
 }
+
+func (w *world) hasServed() bool { return w.served.image != "" }
 
 // hasFault reports whether something other than the job file may keep the job from running.
 func (w *world) hasFault() bool {
@@ -120,13 +140,14 @@ func (w *world) hasFault() bool {
 
 // mayFallBack reports whether a version has served that may return by itself. After a stop that takes auto_revert.
 func (w *world) mayFallBack() bool {
-	return w.hasServed && (w.stoppedAt == 0 || w.app().Group(mainGroup).Update.AutoRevert)
+	return w.hasServed() && (w.stoppedAt == 0 || w.hasSetting("auto_revert")) && !w.isPaused() && !w.mayStayDown()
 }
 
 // checkFallback checks that a bad version does not leave a settled job out of service.
 func (w *world) checkFallback() {
 	j := w.app()
-	if !w.mayFallBack() || j.Stop || j.Rollout == nil || w.hasFault() || len(w.readySlots(subject, mainGroup)) > 0 {
+	isDown := !j.Stop && w.wanted(mainGroup) > 0 && len(w.readySlots(subject, mainGroup)) == 0
+	if !isDown || !w.mayFallBack() || j.Rollout == nil || w.hasFault() {
 		return
 	}
 
@@ -139,12 +160,32 @@ func (w *world) checkFallback() {
 	}
 }
 
+// checkReplaced checks that a working allocation that has lost its node is replaced if there is room for it, although
+// the job's newest version fits nowhere.
+func (w *world) checkReplaced() {
+	isTied := w.volume || w.system || w.periodic || w.side != ""
+	// Without a deployment, new constraints apply at once to the tasks that are running.
+	fitsNowhere := w.submitted.tooLarge || (w.submitted.excluded && w.app().Rollout != nil)
+	if isTied || !fitsNowhere || w.stoppedAt != 0 || w.revoked || w.hasRival() {
+		return
+	}
+
+	all := w.allocs()
+	last := slices.MaxFunc(all, func(a, b *state.Alloc) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
+	hasLostNode := w.programOf(last).works() && !isOpen(w.snap.Node(last.NodeID))
+	hasRoom := w.findNode(func(n *state.Node) bool { return isOpen(n) && n.Resources.MemoryMB >= unitMB }) != nil
+	isDown := !slices.ContainsFunc(all, func(a *state.Alloc) bool { return isLive(w.snap, a) })
+	if hasLostNode && hasRoom && isDown && last.ClientStatus != state.ClientFailed {
+		w.violate("recovery/replaced", "%s has lost its node, and nothing runs in its place", label(last))
+	}
+}
+
 // checkRollback checks that auto_revert does not leave a settled job at a version whose main group cannot work.
 func (w *world) checkRollback() {
 	j := w.app()
 	g := j.Group(mainGroup)
 	isBad := !programOf(g).works() || len(j.Constraints) > 0
-	if w.hasServed && !j.Stop && g.Update.AutoRevert && isBad && !w.hasFault() {
+	if w.hasServed() && !j.Stop && g.Update.AutoRevert && isBad && !w.hasFault() {
 		w.violate("recovery/rollback", "v%d cannot work, and is not rolled back", j.Version)
 	}
 }

@@ -73,12 +73,12 @@ func (w *world) checkSettledReports() {
 
 	v := w.verdict()
 	w.checkSuccess(v)
-	if v.Code == state.VerdictInProgress && w.wake == 0 {
+	if v.Code == state.VerdictInProgress && w.wake == 0 && !w.isPaused() {
 		w.violate("verdict/ends", "nothing will happen any more, but the verdict is in progress: %s", v.Reason)
 	}
 
 	isBad := !programOf(j.Group(mainGroup)).works() || len(j.Constraints) > 0
-	if isBad && !w.hasFault() && len(w.problems()) == 0 {
+	if isBad && w.wanted(mainGroup) > 0 && !w.hasFault() && len(w.problems()) == 0 {
 		w.violate("health/bad-version", "v%d cannot work, but the job has no problem", j.Version)
 	}
 

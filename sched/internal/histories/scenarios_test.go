@@ -25,13 +25,26 @@ type shape struct {
 
 	volume, staticPort, singleton bool
 	system, periodic              bool
-	pool                          bool   // the volume is a pool volume
+	migrates                      bool   // the task has a before_deploy command
 	side                          string // the first image of a second group, if there is one
+
+	pool       bool // the volume is a pool volume
+	perSlot    bool // the group is ordered, and each slot has its own volume
+	shared     bool // the file lets two versions write to the volume
+	replicated bool // the volume fails over
+
+	// events names the only events that happen to the job. If it is "", those are all that are not optional.
+	events string
 
 	spare, full []int // how many allocations fit on each node, with and without spare capacity
 }
 
-func shapes() []shape {
+// hasSetting reports whether the user has written an attribute of the update block.
+func (s *shape) hasSetting(name string) bool { return strings.Contains(s.update, name+" = true") }
+
+func shapes() []shape { return append(generalShapes(), focusedShapes()...) }
+
+func generalShapes() []shape {
 	const revert, fast = "auto_revert = true\n", "auto_revert = true\nfail_fast = true\n"
 	return []shape{
 		{name: "one", count: 1, update: revert, spare: []int{2, 2}, full: []int{1, 0}},
@@ -55,6 +68,45 @@ func shapes() []shape {
 		{name: "system", count: 1, update: revert, system: true, spare: []int{2, 2}, full: []int{1, 1, 1}},
 		{name: "periodic", count: 1, periodic: true, spare: []int{1, 1}},
 	}
+}
+
+// focusedShapes returns the jobs that get only the events that concern their data, or their one weak spot.
+func focusedShapes() []shape {
+	const (
+		releases = "update update-crashing update-failing update-unready "
+		data     = releases + "crash power-cut stop start "
+	)
+
+	all := []shape{
+		{name: "default", events: data + "update-unpreparable revert revert-data pause drain scale-to-0"},
+		{name: "reachable", staticPort: true, events: data + "revert"},
+		{name: "auto-revert", update: "auto_revert = true", staticPort: true, events: releases + "crash power-cut"},
+		{name: "revert-data", update: "revert_data = true\nfail_fast = true", staticPort: true, events: data},
+		{name: "start-first", update: "max_surge = 1", shared: true, events: releases + "crash revert-data"},
+		{name: "ordered", count: 2, perSlot: true, events: "update update-crashing crash stop start pause drain"},
+		{name: "failover", singleton: true, replicated: true, events: releases + "pause node-down node-up"},
+	}
+	for i := range all {
+		s := &all[i]
+		s.volume, s.pool = true, true
+		s.count, s.spare = max(1, s.count), []int{2, 2}
+	}
+
+	return append(all,
+		shape{name: "directory", count: 1, volume: true, spare: []int{2}, events: data + "pause scale-to-0"},
+		shape{
+			name: "migration", count: 1, migrates: true, spare: []int{5},
+			events: "update update-crashing crash scale-to-0 scale-up stop start",
+		},
+		shape{
+			name: "only-canary", count: 1, update: "canary = 1", spare: []int{2, 2},
+			events: "update update-crashing update-unready wrong-constraint crash promote fail",
+		},
+		shape{
+			name: "all-at-once", count: 1, update: "max_parallel = 0", full: []int{1, 1},
+			events: "update update-too-large update-unpreparable crash force-drain node-down node-up",
+		},
+	)
 }
 
 // scenario is a shape on a cluster.
@@ -89,6 +141,7 @@ func scenarios() (all []*scenario) {
 const (
 	imageGood     = "good"
 	imageCrashing = "crashing" // starts, and exits before it is ready
+	imageFailing  = "failing"  // exits once it has answered a client
 	imageMissing  = "missing"  // cannot be pulled
 )
 
@@ -105,6 +158,8 @@ type file struct {
 	tooLarge bool // no node has the memory
 	excluded bool // no node matches the constraint
 }
+
+func (f file) taggedImage() string { return fmt.Sprintf("%s:%d", f.image, f.revision) }
 
 // works reports whether the file's allocations become healthy on a cluster without faults.
 func (f file) works() bool {
@@ -147,14 +202,13 @@ func (s *scenario) groupText(name string, f file) string {
 		b.WriteString("singleton = true\n")
 	}
 
-	mount, port, memory := "", "", unitMB
+	extra, port, memory := "", "", unitMB
 	if s.volume {
-		b.WriteString("volume \"data\" {\nsource = \"data\"\n")
-		if s.pool {
-			b.WriteString("capacity = \"100MiB\"\n")
-		}
-		b.WriteString("}\n")
-		mount = "volume_mount {\nvolume = \"data\"\ndestination = \"/data\"\n}\n"
+		b.WriteString(s.volumeText())
+		extra = "volume_mount {\nvolume = \"data\"\ndestination = \"/data\"\n}\n"
+	}
+	if s.migrates {
+		extra += "before_deploy { command = \"migrate\" }\n"
 	}
 	if s.staticPort {
 		port = "static = 8080"
@@ -173,8 +227,25 @@ func (s *scenario) groupText(name string, f file) string {
 			"interval = \"2s\"\ntimeout = \"1s\"\n}\n}\n", name, f.path)
 	}
 
-	b.WriteString(taskText(fmt.Sprintf("%s:%d", f.image, f.revision), memory, mount))
+	b.WriteString(taskText(f.taggedImage(), memory, extra))
 	return b.String() + "}\n"
+}
+
+func (s *scenario) volumeText() string {
+	text := "volume \"data\" {\nsource = \"data\"\n"
+	if s.pool {
+		text += "capacity = \"100MiB\"\n"
+	}
+
+	switch {
+	case s.perSlot:
+		return "ordered = true\n" + text + "per_alloc = true\n}\n"
+	case s.shared:
+		text += "access_mode = \"single-node-multi-writer\"\n"
+	case s.replicated:
+		text += "replicas = 1\nfailover_after = \"10s\"\nmax_loss = \"24h\"\n"
+	}
+	return text + "}\n"
 }
 
 func taskText(image string, memoryMB int, extra string) string {

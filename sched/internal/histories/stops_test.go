@@ -16,7 +16,8 @@ import (
 type ledger struct {
 	promises  []promise
 	abandoned []string // allocations that worked when they were stopped on an unreachable node
-	hasServed bool     // the main group has had all its allocations healthy
+	served    release  // the last with which the main group has had all its allocations healthy
+	forced    bool     // the drain has a deadline, which has passed
 	stoppedAt uint64   // the index at which a user last stopped the job, which frees its capacity
 }
 
@@ -80,10 +81,11 @@ func (w *world) isExempt(a *state.Alloc) bool {
 	g := j.Group(a.TaskGroup)
 	isOutdated := w.programOf(a) != programOf(g)
 
-	canaryIsOver := a.Canary && (j.Rollout.Ended() || isOutdated)
+	othersServe := len(w.readySlots(a.JobID, a.TaskGroup)) > 0
+	canaryIsOver := a.Canary && (j.Rollout.Ended() || isOutdated) && othersServe
 	isDrained := w.snap.Node(a.NodeID).Eligibility != state.NodeEligible
 	checkIsChanged := g.Update.MaxParallel == 0 && !a.TerminalDesired()
-	return j.Stop || canaryIsOver || (w.system && isDrained) || checkIsChanged ||
+	return j.Stop || canaryIsOver || ((w.system || w.forced) && isDrained) || checkIsChanged ||
 		(w.mustNotMix(a) && w.isSurplus(a)) || w.isRestoring()
 }
 
@@ -223,7 +225,7 @@ func preparationFor(snap *state.Snapshot, a *state.Alloc) *state.Preparation {
 // couldRunTogether reports whether some node could run the successor of an allocation while that keeps running.
 func (w *world) couldRunTogether(snap *state.Snapshot, a *state.Alloc) bool {
 	g := w.app().Group(a.TaskGroup)
-	if w.volume || w.singleton || w.system || g.Update.Recreate || g.Update.MaxParallel == 0 {
+	if (w.volume && !w.shared) || w.singleton || w.system || g.Update.Recreate || g.Update.MaxParallel == 0 {
 		return false
 	}
 
@@ -254,7 +256,7 @@ func (w *world) checkSuccessors() {
 	isStopping := func(a *state.Alloc) bool {
 		return a.TerminalDesired() && !a.TerminalClient() && (isUp(w.snap, a.NodeID) || a.Leased())
 	}
-	awaitsData := w.isRestoring() || len(w.snap.DueSnapshots(w.app())) > 0
+	awaitsData := w.isRestoring() || w.isMoving() || len(w.snap.DueSnapshots(w.app())) > 0
 	stillStopping := awaitsData || slices.ContainsFunc(w.allocs(), isStopping)
 
 	var open []promise
@@ -298,7 +300,7 @@ func (w *world) checkReturn(nodeID string) {
 
 // checkKeptCapacity checks that a slot that is tied to a node by its data has not lost its capacity to another job.
 func (w *world) checkKeptCapacity() {
-	all := w.allocs()
+	all, volumeNode := w.allocs(), w.dataNode()
 	if !w.volume || w.app().Stop || !isOpen(w.snap.Node(volumeNode)) {
 		return
 	}

@@ -81,13 +81,13 @@ func newWorld(s *scenario, o *observer) world {
 
 	for i, units := range s.capacity {
 		n := newNode(i, units)
-		if s.pool && n.ID == volumeNode {
+		if s.pool {
 			n.Resources.PoolMB = 1000
 		}
 		w.must(state.RegisterNode{Node: n, Time: w.now})
 	}
 	if s.volume && !s.pool {
-		volume := &state.Volume{Name: "data", Copy: &state.VolumeCopy{NodeID: volumeNode, Dir: "data-1"}}
+		volume := &state.Volume{Name: "data", Copy: &state.VolumeCopy{NodeID: directoryNode, Dir: "data-1"}}
 		w.must(state.CreateVolume{Volume: volume, Time: w.now})
 		w.must(state.TendVolume{Term: 1, Name: "data", Dir: "data-1", Path: "/volumes/data-1", Time: w.now})
 	}
@@ -122,7 +122,7 @@ func (w *world) must(cmd state.Command) any {
 	if w.trace != nil {
 		w.logChanges(before)
 	}
-	if w.pool {
+	if w.volume || len(w.retired) > 0 {
 		w.recordWrites(before)
 	}
 	return result
@@ -141,6 +141,11 @@ func (w *world) lead() (changed bool) {
 	for range maxPasses {
 		var cmds []state.Command
 		cmds, w.cursor, w.wake = sched.Reconcile(w.snap, w.cursor, w.now)
+		if len(cmds) == 0 && w.mayRelocate() {
+			var wake int64
+			cmds, wake = sched.Volumes(w.snap, w.now)
+			w.wake = earliest(w.wake, wake)
+		}
 		if len(cmds) == 0 {
 			cmds = w.cursor.EndDrains(w.snap, w.now)
 		}
@@ -231,7 +236,7 @@ func (w *world) logChanges(before *state.Snapshot) {
 	}
 }
 
-// describe returns a line for each job, preparation and allocation.
+// describe returns a line for each job, preparation, allocation and pool volume.
 func (w *world) describe(snap *state.Snapshot) (lines []string) {
 	for j := range snap.Jobs() {
 		line := fmt.Sprintf("job %s v%d (%s)", j.ID, j.Version, programOf(&j.TaskGroups[0]).image)
@@ -254,6 +259,10 @@ func (w *world) describe(snap *state.Snapshot) (lines []string) {
 		for a := range snap.AllocsByJob(namespace, j.ID) {
 			lines = append(lines, label(a)+": "+describeAlloc(snap, a))
 		}
+	}
+
+	for v := range snap.PoolVolumes() {
+		lines = append(lines, fmt.Sprintf("volume %s on %s", v.Name, v.NodeID))
 	}
 	return lines
 }

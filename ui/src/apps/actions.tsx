@@ -125,10 +125,13 @@ export function Restart({ app, jobs: all }: Props) {
       run={() => forEachJob(jobs, "Restarted", restartJob)}
     >
       <p>
-        This restarts {pluralize(total, "replica")} of {namesIn(app, jobs)} in place, within each process's disruption
-        budget. Replicas keep their files, and lose what they hold in memory and their open connections.
+        This restarts {pluralize(total, "replica")} of {namesIn(app, jobs)}, one at a time. Replicas lose what they hold
+        in memory and their open connections.
       </p>
-      <p>A process with one replica is unavailable while it restarts.</p>
+      <p>
+        A web process without data is replaced, the new replica first, and loses its files outside of volumes. Any other
+        process with one replica is unavailable while it restarts.
+      </p>
     </Action>
   );
 }

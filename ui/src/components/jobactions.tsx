@@ -1,5 +1,5 @@
 // Actions on a job.
-import { ApiError, query, read, request, write } from "../api";
+import { ApiError, request, write } from "../api";
 import { useMissingPermission } from "../auth";
 import { jobCommand, jobPath, namespaceFlag } from "../jobs/address";
 import { Dispatch } from "../jobs/dispatch";
@@ -13,6 +13,7 @@ import { formatList, pluralize, shellQuote } from "../format";
 import { Action } from "./dialog";
 import { FavouriteButton } from "./favourite";
 import { MoreActions } from "./menu";
+import { startRestart } from "./restarts";
 
 export const isLive = (a: AllocListItem) =>
   a.DesiredStatus === "run" && !["complete", "failed", "lost"].includes(a.ClientStatus);
@@ -104,8 +105,8 @@ export function JobActions({ job, deployments }: { job: JobView; deployments: De
             command={`drover job restart${flag} ${shellQuote(job.ID)}`}
             run={() => restartJob(job)}
           >
-            This restarts the tasks of {pluralize(running, "allocation")} in place, within each group's disruption
-            budget. They keep their files, and lose what they hold in memory and their open connections.
+            This restarts {pluralize(running, "allocation")}, one at a time. They lose what they hold in memory and
+            their open connections. One that is replaced to keep a site up also loses its files outside of volumes.
           </Action>
         )}
         {!noLogs && !startsRuns && (
@@ -155,20 +156,8 @@ function StopEffects({ job, running }: { job: JobView; running: number }) {
   );
 }
 
-/** How long a restart may wait for the disruption budget, in nanoseconds: one hour. */
-const restartQueue = 3600e9;
-
-/** Has the cluster deploy the newest builds for the tasks with force_pull. */
-const deployNewest = (job: { ID: string; Namespace: string }) =>
-  write<{ Pins?: { TaskGroup: string }[]; Warnings?: string[] }>(jobPath(job, "/pull"), {});
-
-/** Queues the restarts of a job's allocations; the leader grants them within each group's disruption budget. */
+/** Has the leader restart a job. */
 export async function restartJob(job: { ID: string; Namespace: string }) {
-  const { data: allocs } = await read<AllocListItem[]>(jobPath(job, "/allocations"));
-  const { Pins, Warnings } = await deployNewest(job);
-  const replaced = (a: AllocListItem) => Pins?.some((p) => p.TaskGroup === a.TaskGroup);
-  for (const a of allocs!.filter((a) => isLive(a) && !replaced(a))) {
-    await write(query(`v1/client/allocation/${a.ID}/restart`, { namespace: a.Namespace }), { Queue: restartQueue });
-  }
-  if (Warnings?.length) throw new ApiError("unavailable", `${job.ID} restarts, but ${Warnings.join("; ")}`);
+  const warnings = (await startRestart(jobPath(job, "/restart"), {})).Deployment?.Warnings;
+  if (warnings?.length) throw new ApiError("unavailable", `${job.ID} restarts, but ${warnings.join("; ")}`);
 }

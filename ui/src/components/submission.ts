@@ -52,6 +52,7 @@ const nonSpecFields = new Set([
   "ImagePlatforms",
   "ScheduleOf",
   "TriedImages",
+  "FailFastRequested",
   "Hold",
   "OneOff",
   "Origin",

@@ -3,11 +3,10 @@ import { useRef, useState } from "preact/hooks";
 import { type ApiError, query, read } from "../api";
 import { missingPermission } from "../auth";
 import { namespace } from "../overview";
-import { Panel, Summary } from "../components/common";
 import { Action } from "../components/dialog";
+import { inProgress, RestartProgress, startRestart, useRestarts } from "../components/restarts";
 import type { ACLSelf, RebalanceMove, RebalancePlan } from "../types";
 import { capitalize, formatCount, pluralize } from "../format";
-import { cancel, fetchPlan, progress, rebalance, type Progress } from "./moves";
 
 /** A plan, and the part of it that the user may execute. */
 interface Preview {
@@ -17,7 +16,7 @@ interface Preview {
 }
 
 async function fetchPreview(selected: string): Promise<Preview> {
-  const plan = await fetchPlan(selected);
+  const plan = (await read<RebalancePlan>(query("v1/rebalance", { namespace: selected }))).data!;
   const denied = new Map<string, string>();
   for (const ns of new Set(plan.Moves?.map((m) => m.Namespace))) {
     const { data: self } = await read<ACLSelf>(query("v1/acl/token/self", { namespace: ns, stale: true }));
@@ -33,7 +32,11 @@ export function Rebalance() {
   const [{ preview, error }, setResult] = useState<{ preview?: Preview; error?: ApiError }>({});
   const latest = useRef<Promise<Preview>>(undefined);
   const selected = namespace.value;
-  const running = progress.value && !progress.value.done;
+  const running = useRestarts(selected).some((r) => r.Rebalance && inProgress(r));
+  const start = () =>
+    startRestart(query("v1/rebalance", { namespace: selected }), {
+      AllocIDs: preview!.permitted.map((m) => m.AllocID),
+    });
   const load = () => {
     setResult({});
     const request = (latest.current = fetchPreview(selected));
@@ -49,7 +52,7 @@ export function Rebalance() {
       command={`drover rebalance${selected === "*" ? "" : ` --namespace ${selected}`}`}
       ready={!running && Boolean(preview?.permitted.length)}
       onOpen={load}
-      run={async () => void rebalance(selected, preview!.permitted)}
+      run={start}
     >
       {running ? (
         <p>A rebalancing is already in progress.</p>
@@ -116,57 +119,10 @@ function PlanDetails({ plan, permitted, denials }: Preview) {
           <b>You cannot make {denied} moves.</b> Moving {denials[0]}.
         </p>
       )}
-      {permitted.length > 0 && (
-        <p>Each move stays within its group's disruption budget. Keep this tab open until all moves are done.</p>
-      )}
+      {permitted.length > 0 && <p>Each move stays within its group's disruption budget.</p>}
     </>
   );
 }
 
-/** Shows the rebalancing that was started in this tab. */
-export function RebalanceProgress() {
-  const p = progress.value;
-  if (!p) return null;
-  const button = p.done ? (
-    <button class="btn" onClick={() => (progress.value = undefined)}>
-      Dismiss
-    </button>
-  ) : (
-    <button class="btn" disabled={p.cancelled} onClick={cancel}>
-      Cancel remaining moves
-    </button>
-  );
-  return (
-    <div class="rebalancing">
-      <Panel title="Rebalancing" end={button}>
-        {p.log.length + p.active.length > 0 && (
-          <ul class="moves" tabIndex={0} aria-label="Moves">
-            {p.active.map((m) => (
-              <li key={m.AllocID}>
-                {m.Name} is moving from {m.FromName}…
-              </li>
-            ))}
-            {p.log.toReversed().map((line, i) => (
-              <li key={i}>{line}</li>
-            ))}
-          </ul>
-        )}
-        <div role="status">
-          <Summary state={p.error ? "failed" : p.done ? "complete" : "pending"}>
-            <b>
-              Moved {formatCount(p.moved)} of {pluralize(p.total, "allocation")}.
-            </b>{" "}
-            {describe(p)}
-          </Summary>
-        </div>
-      </Panel>
-    </div>
-  );
-}
-
-function describe(p: Progress): string {
-  if (p.error) return `${capitalize(p.error)}. Moves that have started continue, and no others start.`;
-  if (!p.done) return p.cancelled ? "Waiting for the moves in progress." : "Keep this tab open.";
-  if (p.log.length === p.total) return "";
-  return p.cancelled ? "The other moves were cancelled." : "The other moves no longer apply, as the cluster changed.";
-}
+/** Shows the rebalancings of the selected namespace. */
+export const RebalanceProgress = () => <RestartProgress namespace={namespace.value} />;

@@ -1,6 +1,7 @@
 // The page of an application: its header and tabs.
 import "./application.css";
 import { Restart, Start, Stop, useApplicationJobs } from "../apps/actions";
+import { RestartProgress } from "../components/restarts";
 import {
   type ApplicationTab,
   applicationAddresses,
@@ -65,6 +66,7 @@ export function ApplicationPage({ id }: { id: string }) {
           <Stop app={app} jobs={jobs} />
         </div>
       </div>
+      <RestartProgress namespace={app.Namespace} jobs={jobs.map((j) => j.ID)} />
       <nav class="tabs" aria-label="Application">
         {tabs.map(([part, title]) => (
           <a key={title} href={applicationURL(app, part)} aria-current={part === tab ? "page" : undefined}>

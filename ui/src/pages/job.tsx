@@ -11,6 +11,7 @@ import { JobTable, countByState, jobStatus } from "../components/jobtable";
 import { lazy } from "../components/lazy";
 import { Logs } from "../components/logs";
 import { Status } from "../components/icons";
+import { RestartProgress } from "../components/restarts";
 import { Scale } from "../components/scale";
 import { StaleVariables } from "../components/stalevariables";
 import { Versions } from "../components/versions";
@@ -66,6 +67,7 @@ export function JobPage({ id }: { id: string }) {
         </p>
         <JobActions job={job} deployments={deployments} />
       </div>
+      <RestartProgress namespace={job.Namespace} jobs={[job.ID]} />
       <div class="cols job">
         <div class="stack">
           <div class="stack lead">

@@ -268,8 +268,8 @@ function BulkActions({ jobs, onDone }: { jobs: JobListItem[]; onDone: () => void
         command={commands("restart", jobs)}
         run={finish(restartJob)}
       >
-        This restarts {allocs} of {formatList(jobs.map((j) => j.ID))}, within each group's disruption budget. They keep
-        their files, and lose what they hold in memory and their open connections.
+        This restarts {allocs} of {formatList(jobs.map((j) => j.ID))}, within each group's disruption budget. They lose
+        what they hold in memory and their open connections.
       </Action>
       <button class="btn" onClick={onDone}>
         Clear selection

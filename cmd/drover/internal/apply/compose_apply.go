@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // loadProject converts the Compose project of an apply, if it has one, and adds its job to files.
@@ -206,7 +207,16 @@ func (o *applyOptions) adaptProject(ctx context.Context, a *cli.App, c *api.Clie
 	isDropped := func(name string) bool {
 		return !slices.ContainsFunc(next, func(other string) bool { return succeeds(other, name) })
 	}
-	if !in.KeepCopies && !slices.ContainsFunc(in.Copies, isDropped) {
+
+	mayFallBack := func(g state.TaskGroup) bool { return g.KeepsData() && !g.Update.NoFallback }
+	if slices.ContainsFunc(o.projectJob.TaskGroups, mayFallBack) {
+		info, err := c.AccessInfo(ctx)
+		if err != nil {
+			return fmt.Errorf("read the cluster's feature level: %w", err)
+		}
+		in.Unguarded = info.Level < feature.Healing
+	}
+	if !in.KeepCopies && !in.Unguarded && !slices.ContainsFunc(in.Copies, isDropped) {
 		return nil
 	}
 

@@ -44,7 +44,7 @@ func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *
 		return
 	}
 	if len(snaprestore.Advice(j.Job, a.CommandLine)) > 0 {
-		return // a revert without the data would start the old code on migrated data
+		return // the monitor has printed the choices
 	}
 	if r := j.Rollout; r.Failed() && !r.Fresh && !r.AwaitsBefore() && !r.AwaitsSnapshots() {
 		fmt.Fprintln(a.Out, "Services without data return to the previous release, if there is one. To return all "+

@@ -203,7 +203,7 @@ Exit codes are the same as for "drover job run".`,
 			}
 
 			started := time.Now()
-			resp, err := c.RevertStack(ctx, stack.Name, *to.Value, api.WriteOptions{Namespace: stack.Namespace})
+			resp, err := c.RevertStack(ctx, stack.Name, *to.Value, f.Write(stack.Namespace))
 			if err != nil {
 				return err
 			}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -27,6 +26,8 @@ type rebalancer struct {
 	query    api.QueryOptions
 	dryRun   bool
 	yes      bool
+	cancel   bool
+	monitor  bool
 	parallel int
 	timeout  time.Duration
 }
@@ -42,8 +43,8 @@ node has joined or returned, and move them after confirmation. Without a job or
 --namespace, the command considers all namespaces.
 
 Each move stays within its group's disruption budget. Groups that have local data,
-are being deployed or are not healthy are never moved. If you interrupt the
-command, the moves in progress finish and no others start.`,
+are being deployed or are not healthy are never moved. The cluster makes the
+moves, also if you interrupt the command.`,
 		Example: "  drover rebalance --dry-run\n  drover rebalance --yes",
 		Args:    cli.RangeArgs(0, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -57,6 +58,9 @@ command, the moves in progress finish and no others start.`,
 	fs.BoolVarP(&r.yes, "yes", "y", false, "do not prompt for confirmation")
 	fs.IntVar(&r.parallel, "parallel", 4, "maximum number of groups that move an allocation at the same time")
 	fs.DurationVar(&r.timeout, "timeout", 10*time.Minute, "maximum time to wait for each move")
+	fs.BoolVar(&r.monitor, "monitor", false, "only show the progress of the rebalancing in progress")
+	fs.BoolVar(&r.cancel, "cancel", false, "let the moves in progress finish, and start no others")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "monitor", "cancel")
 	r.out.AddFlags(cmd)
 	return cmd
 }
@@ -74,6 +78,10 @@ func (r *rebalancer) run(ctx context.Context) error {
 	} else if _, _, err := r.client.Job(ctx, r.jobID, r.query); err != nil {
 		return err
 	}
+	if r.cancel || r.monitor {
+		return r.attach(ctx)
+	}
+
 	plan, err := r.client.PlanRebalance(ctx, r.jobID, r.query)
 	if err != nil {
 		return err
@@ -87,7 +95,7 @@ func (r *rebalancer) run(ctx context.Context) error {
 			return fmt.Errorf("%w; nothing was moved", err)
 		}
 	}
-	return r.execute(ctx, plan)
+	return r.start(ctx, plan)
 }
 
 func writeRebalancePlan(w io.Writer, plan *state.RebalancePlan) error {
@@ -118,158 +126,70 @@ func writeRebalancePlan(w io.Writer, plan *state.RebalancePlan) error {
 	return nil
 }
 
-// groupKey identifies the group of a move.
-type groupKey struct{ namespace, job, group string }
-
-func groupOf(m *state.RebalanceMove) groupKey { return groupKey{m.Namespace, m.JobID, m.TaskGroup} }
-
-// execute moves allocations in batches. It plans again before each batch, because the cluster may have changed, but
-// never moves more allocations of a group than the user has confirmed.
-func (r *rebalancer) execute(ctx context.Context, confirmed *state.RebalancePlan) error {
-	allowed := map[groupKey]int{}
-	for i := range confirmed.Moves {
-		allowed[groupOf(&confirmed.Moves[i])]++
+// attach cancels the rebalancings in progress, or follows the newest.
+func (r *rebalancer) attach(ctx context.Context) error {
+	open, err := cli.OpenRestarts(ctx, r.client, r.query.Namespace, r.jobID, true)
+	switch {
+	case err != nil:
+		return err
+	case len(open) == 0:
+		return errors.New("no rebalancing is in progress")
+	case r.cancel:
+		return cli.CancelRestarts(ctx, r.app, r.client, open)
 	}
+	return r.follow(ctx, &open[0], len(open[0].Steps))
+}
+
+// start asks the leader for the moves that the user has confirmed.
+func (r *rebalancer) start(ctx context.Context, confirmed *state.RebalancePlan) error {
+	req := &api.RebalanceRequest{JobID: r.jobID, Parallel: r.parallel, Timeout: r.timeout}
+	for _, m := range confirmed.Moves {
+		req.AllocIDs = append(req.AllocIDs, m.AllocID)
+	}
+
+	resp, err := r.client.Rebalance(ctx, req, api.WriteOptions{Namespace: r.query.Namespace})
+	if err != nil {
+		return err
+	}
+	return r.follow(ctx, resp.Restart, len(confirmed.Moves))
+}
+
+// follow prints the progress and the result of a rebalancing.
+func (r *rebalancer) follow(ctx context.Context, started *state.Restart, confirmed int) error {
 	moved := 0
-	for {
-		var plan *state.RebalancePlan
-		if err := r.poll(ctx, func(ctx context.Context) (_ string, err error) {
-			plan, err = r.client.PlanRebalance(ctx, r.jobID, r.query)
-			return "", err
-		}); err != nil {
-			return fmt.Errorf("after moving %s: %w", cli.Plural(moved, "allocation"), err)
+	w := cli.RestartWatcher{App: r.app, Client: r.client, Restart: started}
+	w.Command = func(flag string) string {
+		if r.jobID == "" {
+			return wording.Command("rebalance "+flag, r.app.CurrentNamespace())
 		}
-		batch := nextBatch(plan, allowed, r.parallel)
-		if len(batch) == 0 {
-			break
-		}
-		n, err := r.moveBatch(ctx, batch)
-		moved += n
-		if err != nil {
-			return fmt.Errorf("after moving %s: %w", cli.Plural(moved, "allocation"), err)
-		}
+		return r.app.CommandLine("rebalance "+flag, started.Namespace, r.jobID)
 	}
-	fmt.Fprintf(r.app.Out, "Moved %s.\n", cli.Plural(moved, "allocation"))
-	if moved < len(confirmed.Moves) {
-		fmt.Fprintf(r.app.Out, "The cluster changed in the meantime, so %s no longer applied. See: drover rebalance "+
-			"--dry-run\n", cli.Plural(len(confirmed.Moves)-moved, "move"))
-	}
-	return nil
-}
-
-// nextBatch returns up to limit moves of different groups, and deducts them from allowed.
-func nextBatch(plan *state.RebalancePlan, allowed map[groupKey]int, limit int) (batch []state.RebalanceMove) {
-	inBatch := map[groupKey]bool{}
-	for _, m := range plan.Moves {
-		if key := groupOf(&m); len(batch) < limit && allowed[key] > 0 && !inBatch[key] {
-			inBatch[key] = true
-			allowed[key]--
-			batch = append(batch, m)
-		}
-	}
-	return batch
-}
-
-// moveBatch starts the moves and waits for them. It returns the number of allocations that changed nodes.
-func (r *rebalancer) moveBatch(ctx context.Context, batch []state.RebalanceMove) (moved int, err error) {
-	for _, m := range batch {
-		_, err := r.client.RescheduleAllocation(ctx, m.AllocID, api.WriteOptions{Namespace: m.Namespace})
-		if err != nil {
-			return 0, fmt.Errorf("move %s: %w", m.Name, err)
-		}
-	}
-	for _, m := range batch {
-		var replacement *api.AllocListItem
-		if err := r.poll(ctx, func(ctx context.Context) (pending string, err error) {
-			replacement, pending, err = r.checkMove(ctx, &m)
-			return pending, err
-		}); err != nil {
-			return moved, fmt.Errorf("move %s: %w\n  The move continues in the background. See: %s", m.Name, err,
-				wording.Command("job status", m.Namespace, m.JobID))
-		}
+	w.Report = func(s *state.RestartStep) {
 		switch {
-		case replacement == nil:
-			fmt.Fprintf(r.app.Out, "%s stopped and is no longer needed.\n", m.Name)
-		case replacement.NodeID == m.FromID:
-			fmt.Fprintf(r.app.Out, "%s was replaced, but on the same node, %s.\n", m.Name, m.FromName)
+		case s.Status != state.StepDone:
+		case s.ToID == s.NodeID:
+			fmt.Fprintf(r.app.Out, "%s was replaced, but on the same node, %s.\n", s.Name, s.NodeName)
 		default:
 			moved++
-			fmt.Fprintf(r.app.Out, "%s moved from %s to %s.\n", m.Name, m.FromName, replacement.NodeName)
+			fmt.Fprintf(r.app.Out, "%s moved from %s to %s.\n", s.Name, s.NodeName, s.ToName)
 		}
 	}
-	return moved, nil
-}
+	if ended, err := w.Follow(ctx); !ended {
+		return err
+	}
 
-// checkMove returns the progress of a move. A move without a replacement is complete if the job was stopped or scaled
-// down in the meantime.
-func (r *rebalancer) checkMove(ctx context.Context, m *state.RebalanceMove) (*api.AllocListItem, string, error) {
-	q := api.QueryOptions{Namespace: m.Namespace}
-	all, _, err := api.All(ctx, cli.JobAllocs(r.client, m.JobID), q)
-	if err != nil {
-		return nil, "", err
+	switch w.Restart.Status {
+	case state.RestartCancelled:
+		return fmt.Errorf("the rebalancing was cancelled after moving %s", cli.Plural(moved, "allocation"))
+	case state.RestartFailed:
+		return fmt.Errorf("after moving %s: move %s\n  That move continues in the background, and no others start",
+			cli.Plural(moved, "allocation"), w.Restart.Description)
 	}
-	replacement, pending := moveProgress(m, all)
-	if replacement != nil {
-		return replacement, pending, nil
-	}
-	j, _, err := r.client.Job(ctx, m.JobID, q)
-	if err != nil {
-		return nil, "", err
-	}
-	if g := j.Group(m.TaskGroup); j.Stop || g == nil || m.Index >= j.CountInForce(g) {
-		return nil, "", nil
-	}
-	if p := j.JobSummary.Condition.Preparation; p != nil && p.Status.Failed {
-		return nil, "", fmt.Errorf("the allocation keeps running until its replacement can start: %s",
-			cli.OneLine(p.Status.Error))
-	}
-	return nil, pending, nil
-}
 
-// moveProgress returns the replacement of a moved allocation, if any, and what the move is waiting for, or "" if it is
-// complete.
-func moveProgress(m *state.RebalanceMove, all []api.AllocListItem) (replacement *api.AllocListItem, pending string) {
-	oldRuns := false
-	for i := range all {
-		switch a := &all[i]; {
-		case a.ID == m.AllocID:
-			oldRuns = a.ClientStatus == state.ClientRunning || a.ClientStatus == state.ClientPending
-		case a.Name == m.Name && a.DesiredStatus == state.DesiredRun && !a.Canary:
-			replacement = a
-		}
+	fmt.Fprintf(r.app.Out, "Moved %s.\n", cli.Plural(moved, "allocation"))
+	if moved < confirmed {
+		fmt.Fprintf(r.app.Out, "The cluster changed in the meantime, so %s no longer applied. See: drover rebalance "+
+			"--dry-run\n", cli.Plural(confirmed-moved, "move"))
 	}
-	switch {
-	case replacement == nil:
-		return nil, "no replacement has been placed"
-	case replacement.ClientStatus != state.ClientRunning || replacement.NotReady != "":
-		return replacement, "the replacement is not ready: " + cmp.Or(replacement.NotReady, replacement.ClientStatus)
-	case replacement.Health == state.HealthStarting || replacement.Health == state.HealthUnhealthy:
-		return replacement, "the replacement is not healthy yet"
-	case oldRuns:
-		return replacement, "the old allocation has not stopped yet"
-	}
-	return replacement, ""
-}
-
-// poll calls check until nothing is pending or the timeout expires. It retries while the cluster is unavailable.
-func (r *rebalancer) poll(parent context.Context, check func(context.Context) (pending string, err error)) error {
-	ctx, cancel := context.WithTimeout(parent, r.timeout)
-	defer cancel()
-	last := "no response from the cluster"
-	for {
-		pending, err := check(ctx)
-		switch {
-		case parent.Err() != nil:
-			return parent.Err()
-		case ctx.Err() != nil:
-			return fmt.Errorf("not finished after %s: %s", r.timeout, last)
-		case errors.Is(err, api.ErrNoLeader), errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable):
-			last = cli.BriefError(err)
-		case err != nil || pending == "":
-			return err
-		default:
-			last = pending
-		}
-		_ = pause.For(ctx, cli.RetryInterval) // the next check reports an expired context
-	}
+	return nil
 }

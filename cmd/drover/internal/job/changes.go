@@ -74,7 +74,7 @@ func (d *Difference) WriteRevert(w io.Writer) (listed bool) {
 	return len(changes) > 0
 }
 
-// WarnOfNewerData names the groups with revert_data whose image a revert changes. Without --data they keep their data.
+// WarnOfNewerData names the groups with data whose image a revert changes. Without --data they keep their data.
 func (d *Difference) WarnOfNewerData(w io.Writer) {
 	for _, group := range jobchange.NewerData(d.before, d.Settings) {
 		fmt.Fprintf(w, "Warning: group %q of job %q gets another image, which may not read its current data. To "+

@@ -98,8 +98,8 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 		"take a snapshot of another job's `volume` before each update (repeatable)")
 	f.StringSliceVar(&s.RemoveSnapshots, "remove-snapshot", nil,
 		"stop taking snapshots of another job's `volume` (repeatable)")
-	s.RevertData = f.Bool("revert-data", false,
-		"restore the job's own volumes if a new version never becomes ready; --revert-data=false turns it off")
+	s.RevertData = f.Bool("revert-data", true,
+		"restore the job's volumes if a new version crashes before it has answered")
 	f.Func("auto-update", "deploy a newer image once its tag has not moved for a `duration`, such as 72h",
 		o.setAutoUpdate)
 	f.BoolVar(&s.RemoveAutoUpdate, "remove-auto-update", false, "stop deploying newer images automatically")

@@ -248,7 +248,7 @@ remaining old allocations and the command monitors its progress.`,
 						strings.Join(cli.SortedKeys(d.TaskGroups), ", "))
 				}
 			}
-			resp, err := c.PromoteDeployment(ctx, d.ID, groups, api.WriteOptions{Namespace: d.Namespace})
+			resp, err := c.PromoteDeployment(ctx, d.ID, groups, f.Write(d.Namespace))
 			if err != nil {
 				return err
 			}

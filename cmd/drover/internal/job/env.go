@@ -73,7 +73,7 @@ A value of @file is read from that file, and - from standard input.`,
 				return err
 			}
 
-			resp, err := c.ChangeEnvFile(ctx, job.ID, change, api.WriteOptions{Namespace: job.Namespace})
+			resp, err := c.ChangeEnvFile(ctx, job.ID, change, f.Write(job.Namespace))
 			if err != nil {
 				return err
 			}

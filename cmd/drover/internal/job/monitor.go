@@ -33,12 +33,12 @@ func (f *MonitorOptions) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP(&f.verbose, "verbose", "v", false, "show full IDs")
 	cmd.Flags().BoolVar(&f.FailFast, "fail-fast", f.FailFast,
 		"fail the deployment and exit with 1 at a permanent error or a crash loop")
-	for _, unmonitored := range []string{"detach", "json", "template"} {
-		if cmd.Flags().Lookup(unmonitored) != nil && !f.FailFast { // as a default, it is stored in the job
-			cmd.MarkFlagsMutuallyExclusive("fail-fast", unmonitored)
-		}
-	}
 	f.Flags = cmd.Flags()
+}
+
+// Write returns the options of the request that makes the change.
+func (f *MonitorOptions) Write(namespace string) api.WriteOptions {
+	return api.WriteOptions{Namespace: namespace, FailFast: f.FailFast}
 }
 
 // monitorVersion calls Monitor for an existing job version, measuring time from now.

@@ -44,7 +44,7 @@ func (w *jobWatcher) printEvent(x api.AllocListItem, task string, e state.TaskEv
 	}
 
 	switch text := w.deduper.Event(e); {
-	case isForcedKill(e):
+	case isForcedKill(e) && e.Cause != cause.NodeKillLimit:
 		w.printAllocLine(x, fmt.Sprintf("task %q %s; if it needs longer, raise its kill timeout", task, text))
 	case e.Type == state.TaskEventDownloading:
 		w.printAllocLine(x, fmt.Sprintf("task %q: %s: %s", task, e.Type, w.shortenDigests(text)))

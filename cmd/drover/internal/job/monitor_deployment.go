@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/status/verdict"
+	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
 // autoRevertWait is how long to wait for the leader to revert a failed version. The revert may never come, because
@@ -40,9 +41,9 @@ func (m *versionMonitor) printPaused() {
 
 // awaitingAutoRevert reports whether the leader may still revert the failed version automatically.
 func (m *versionMonitor) awaitingAutoRevert() bool {
-	reverts := func(g state.TaskGroup) bool { return g.Update.AutoRevert || g.Update.RevertData }
-	if !m.replacesOlderVersion() || !m.job.Rollout.Failed() || m.revertReason != "" ||
-		!slices.ContainsFunc(m.job.TaskGroups, reverts) {
+	reverts := func(g state.TaskGroup) bool { return g.Update.AutoRevert }
+	mayRevert := slices.ContainsFunc(m.job.TaskGroups, reverts) || snaprestore.MayFollow(m.job)
+	if !m.replacesOlderVersion() || !m.job.Rollout.Failed() || m.revertReason != "" || !mayRevert {
 		return false
 	}
 	if m.revertDeadline.IsZero() {

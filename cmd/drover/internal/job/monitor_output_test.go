@@ -15,6 +15,7 @@ import (
 func TestSlowStartIsNotReportedAsAFailure(t *testing.T) {
 	var out strings.Builder
 	m := &versionMonitor{jobWatcher: newJobWatcher(&cli.App{Out: &out}, nil, "default", "shop")}
+	m.job = webJob()
 	var x api.AllocListItem
 	x.Name, x.CreateIndex, m.changeIndex = "shop.shop[0]", 8, 7
 

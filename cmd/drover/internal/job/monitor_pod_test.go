@@ -20,3 +20,16 @@ func TestDefaultTimeoutAppliesToPodsWithoutADeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultTimeoutAllowsForGracePeriods(t *testing.T) {
+	for stopping, want := range []bool{false, true} {
+		m := &versionMonitor{jobWatcher: &jobWatcher{job: webJob(), started: time.Now()}, defaultTimeout: true}
+		m.job.TaskGroups[0].Tasks = []state.Task{{KillTimeout: time.Hour}}
+		m.deadline = m.started
+
+		m.extendTimeout(state.VerdictCounts{Stopping: stopping})
+		if got := time.Until(m.deadline) > time.Hour; got != want {
+			t.Errorf("with %d allocations stopping, it waits for over an hour: %t", stopping, got)
+		}
+	}
+}

@@ -23,12 +23,8 @@ func (m *versionMonitor) printPreparation() {
 		m.elapsed(), m.shortName(state.CopyName(p.JobID, p.TaskGroup, p.Index)), cli.OneLine(p.Status.Error))
 }
 
-// handleCannotStart returns the error that ends the command, or nil if monitoring continues with a rollback.
-func (m *versionMonitor) handleCannotStart(ctx context.Context, v state.Verdict) error {
-	if m.failFast && m.revertReason == "" {
-		return m.giveUp(ctx, cli.OneLine(v.Reason))
-	}
-
+// finishCannotStart reports a version that a node cannot prepare.
+func (m *versionMonitor) finishCannotStart(ctx context.Context) error {
 	err := m.printf("Version %d cannot start. The old allocations keep running while the node retries. See: %s\n",
 		m.version, m.command("status"))
 	m.readCondition(ctx)

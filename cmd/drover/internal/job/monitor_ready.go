@@ -58,6 +58,12 @@ func (m *versionMonitor) extendTimeout(t state.VerdictCounts) {
 			limit *= time.Duration(g.Count)
 		}
 		waits := g.Ordered || m.goal == verdict.Verified || verdict.WaitsForChecks(m.job, g)
+		if t.Stopping > 0 { // a grace period can be longer than the default timeout
+			waits = true
+			for _, task := range g.Tasks {
+				limit += task.ShutdownDelay + task.KillTimeout
+			}
+		}
 		if until := m.started.Add(m.downloadTime + limit); until.After(m.deadline) && waits {
 			m.deadline = until
 		}

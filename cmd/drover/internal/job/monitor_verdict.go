@@ -12,52 +12,25 @@ import (
 	"github.com/drover-io/drover/status/verdict"
 )
 
-// stableAfter is how long an allocation must run before it counts as running. Most mistakes in a job file make a task
-// exit immediately.
-const stableAfter = time.Second
+// stableAfter is how often a command reads a verdict that can change without a change to the job.
+const stableAfter = verdict.MinUptime
 
-// applyTimers adds to a verdict what only a watcher can measure: for how long it has seen each allocation running, or
-// not ready. It changes nothing once all allocations have settled, unless one has missed its healthy_deadline.
-func (m *versionMonitor) applyTimers(v state.Verdict, now time.Time) state.Verdict {
-	states := map[string]string{}
-	for _, id := range m.unsettled(v, now) {
-		states[id] = verdict.AllocStabilizing
-	}
-
-	for _, x := range v.Allocations {
-		if x.Awaits == verdict.AwaitsImageCheck && m.defaultTimeout {
-			m.deadline = time.Time{}
-		}
-		if m.missedHealthyDeadline(x, now) {
-			states[x.ID] = verdict.AllocNotReady
+// noteAllocs records since when allocations have been seen running, and lifts the default timeout for an image's
+// HEALTHCHECK, which has its own limits.
+func (m *versionMonitor) noteAllocs(v state.Verdict) {
+	for _, x := range m.allocs {
+		if key := runKey(x); x.ClientStatus == state.ClientRunning && m.runningSince[key].IsZero() {
+			m.runningSince[key] = time.Now()
 		}
 	}
-	return verdict.Amend(m.job, v, m.goal, states)
+	if m.defaultTimeout && awaits(&v, verdict.AwaitsImageCheck) {
+		m.deadline = time.Time{}
+	}
 }
 
-// unsettled returns the IDs of the new allocations that a verdict counts as running, but that have only just started.
-func (m *versionMonitor) unsettled(v state.Verdict, now time.Time) (ids []string) {
-	if state.RunsToEnd(m.job.Type) {
-		return nil
-	}
-
-	settled := map[string]bool{}
-	for _, x := range m.allocs {
-		key, running := runKey(x), x.ClientStatus == state.ClientRunning
-		if running && m.runningSince[key].IsZero() {
-			m.runningSince[key] = now
-		}
-
-		lasted := running && now.Sub(m.runningSince[key]) >= stableAfter+m.probation(x)
-		settled[x.ID] = lasted || x.CreateIndex < m.changeIndex
-	}
-
-	for _, x := range v.Allocations {
-		if x.State == verdict.AllocRunning && !settled[x.ID] {
-			ids = append(ids, x.ID)
-		}
-	}
-	return ids
+// awaits reports whether an allocation in a verdict, which may be nil, awaits something.
+func awaits(v *state.Verdict, what string) bool {
+	return v != nil && slices.ContainsFunc(v.Allocations, func(x state.VerdictAlloc) bool { return x.Awaits == what })
 }
 
 // runKey returns a key that identifies an allocation and changes with each task restart.
@@ -67,21 +40,6 @@ func runKey(x api.AllocListItem) string {
 		restarts += t.Restarts
 	}
 	return fmt.Sprintf("%s %d", x.ID, restarts)
-}
-
-// missedHealthyDeadline reports whether an allocation has been awaiting its checks for its group's healthy_deadline.
-func (m *versionMonitor) missedHealthyDeadline(x state.VerdictAlloc, now time.Time) bool {
-	g := m.job.Group(x.TaskGroup)
-	if x.Awaits != verdict.AwaitsChecks || g == nil {
-		delete(m.notReadySince, x.ID)
-		return false
-	}
-
-	if m.notReadySince[x.ID].IsZero() {
-		m.notReadySince[x.ID] = now
-	}
-	deadline := g.Update.HealthyDeadline
-	return deadline > 0 && now.Sub(m.notReadySince[x.ID]) >= deadline
 }
 
 // failedAllocs returns the allocations that a verdict counts as failed, newest first.

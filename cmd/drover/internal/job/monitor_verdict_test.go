@@ -113,43 +113,6 @@ func TestOutdatedVerdictIsReadAgain(t *testing.T) {
 	}
 }
 
-func TestTimersAmendTheVerdict(t *testing.T) {
-	for name, c := range map[string]struct {
-		code          state.VerdictCode
-		alloc         state.VerdictAlloc
-		counts        state.VerdictCounts
-		after         time.Duration
-		afterwardCode state.VerdictCode
-	}{
-		"just started": {
-			state.VerdictSucceeded, state.VerdictAlloc{State: verdict.AllocRunning},
-			state.VerdictCounts{Wanted: 1, Running: 1}, stableAfter, state.VerdictSucceeded,
-		},
-		"checks do not pass": {
-			state.VerdictInProgress, state.VerdictAlloc{State: verdict.AllocStabilizing, Awaits: verdict.AwaitsChecks},
-			state.VerdictCounts{Wanted: 1, Stabilizing: 1}, time.Minute, state.VerdictNotReady,
-		},
-	} {
-		m := &versionMonitor{jobWatcher: newJobWatcher(nil, nil, "default", "web")}
-		m.job, m.allocs, m.goal = webJob(), runningAlloc(), verdict.Deployed
-		c.alloc.ID, c.alloc.TaskGroup = "a", "g"
-		v := state.Verdict{
-			Code: c.code, Groups: map[string]state.VerdictCounts{"g": c.counts},
-			Allocations: []state.VerdictAlloc{c.alloc},
-		}
-
-		for _, elapsed := range []time.Duration{0, c.after - 1, c.after} {
-			want := state.VerdictInProgress
-			if elapsed == c.after {
-				want = c.afterwardCode
-			}
-			if got := m.applyTimers(v, m.started.Add(elapsed)).Code; got != want {
-				t.Errorf("%s: after %s the code is %s, want %s", name, elapsed, got, want)
-			}
-		}
-	}
-}
-
 func TestProgressBar(t *testing.T) {
 	for _, c := range []struct {
 		counts state.VerdictCounts

@@ -39,16 +39,12 @@ type versionMonitor struct {
 	before beforeProgress
 	scale  *api.ScaleRequest // see MonitorOptions.scale
 
-	explanation *state.Explanation   // of the allocations that are unplaced
-	faultSince  map[string]time.Time // when each current fault was first seen
+	explanation *state.Explanation // of the allocations that are unplaced
 }
 
 // run prints progress until the version reaches an outcome.
 func (m *versionMonitor) run(ctx context.Context) error {
-	m.onCrash = func(x api.AllocListItem) {
-		m.printCrash(ctx, x)
-		m.noteCrash(x)
-	}
+	m.onCrash = func(x api.AllocListItem) { m.printCrash(ctx, x) }
 
 	var wait time.Duration
 	for {
@@ -70,7 +66,6 @@ func (m *versionMonitor) run(ctx context.Context) error {
 			return m.abort(ctx, err, m.detachMessage())
 		}
 		m.summaryOnly = m.hasManyAllocs()
-		m.failFast = cmp.Or(m.failFast, verdict.LeaderFailsFast(m.job))
 		m.printAllocs(allocs)
 		m.printCauses()
 		m.followDownloads()
@@ -99,22 +94,20 @@ func (m *versionMonitor) followVerdict(ctx context.Context) (done bool, wait tim
 	v := *m.verdict
 	m.printPreparation()
 	if v.Code == state.VerdictCannotStart {
-		return false, stableAfter, m.handleCannotStart(ctx, v)
+		return true, 0, m.finishCannotStart(ctx)
 	}
 
 	m.extendTimeout(v.Total)
-	v = m.applyTimers(v, time.Now())
+	m.noteAllocs(v)
 	m.printCounts(v.Total)
+	m.noteUnplaced(ctx, v.Code, v.Total)
 
 	wait = m.pollInterval(v.Total)
 	if m.postpones(ctx, v) {
 		v.Code, wait = state.VerdictInProgress, stableAfter
 	}
-	if m.failFast {
-		wait = cmp.Or(wait, stableAfter) // faults age without a change to the job
-		if v.Code, err = m.applyFailFast(ctx, v.Code, v.Total); err != nil {
-			return true, 0, err
-		}
+	if m.failFast || v.Total.Starting > 0 {
+		wait = cmp.Or(wait, stableAfter) // faults age and deadlines pass without a change to the job
 	}
 
 	switch {
@@ -161,10 +154,6 @@ func (m *versionMonitor) postpones(ctx context.Context, v state.Verdict) bool {
 		return m.awaitingAutoRevert()
 	case state.VerdictUnplaced:
 		return m.awaitsPruned(ctx)
-	case state.VerdictSucceeded:
-		// The scheduler may not have stopped the failed version's allocations, which can run beside the restored ones.
-		rollsBack := m.revertReason != "" && v.Total.Superseded > 0
-		return rollsBack || !m.confirmRetained(ctx, v.Total)
 	case state.VerdictAwaitingNodes:
 		if m.firstReport("awaits nodes") {
 			_ = m.printf("Waiting for unavailable nodes on which the job has not finished. See: %s\n",
@@ -224,17 +213,6 @@ func (m *versionMonitor) loadVersions(ctx context.Context, allocs []api.AllocLis
 	return nil
 }
 
-// confirmRetained reports whether allocations of older versions can stay in place. It runs a plan because only the
-// scheduler can determine whether their nodes are still feasible.
-func (m *versionMonitor) confirmRetained(ctx context.Context, t state.VerdictCounts) bool {
-	if t.Retained == 0 {
-		return true
-	}
-	view, err := m.client.PlanJobAs(ctx, &api.JobPlanRequest{Job: m.job, Pin: api.PinOff},
-		api.QueryOptions{Namespace: m.namespace})
-	return err == nil && !view.Changes()
-}
-
 // reschedulesForever reports whether any failed allocation has an unlimited reschedule policy.
 func (m *versionMonitor) reschedulesForever(failed []api.AllocListItem) bool {
 	return slices.ContainsFunc(failed, func(x api.AllocListItem) bool {
@@ -285,7 +263,13 @@ func (m *versionMonitor) printCondition() {
 
 func (m *versionMonitor) printVerdict(ctx context.Context, v state.Verdict) error {
 	if m.revertReason != "" { // the verdict is about the rollback, but the user's version has failed
+		if v.Code == state.VerdictFailed {
+			_ = m.printf("The rollback cannot finish: %s\n", m.abbreviate(v.Reason))
+		}
 		return m.finishFailedDeployment(ctx, v)
+	}
+	if v.Code == state.VerdictFailed && m.failsFast() && !m.replacesOlderVersion() {
+		return m.finishFailedFast(v.Reason)
 	}
 
 	switch v.Code {

@@ -123,14 +123,14 @@ func selectedTasks(req *api.JobPinRequest, job *state.Job) *state.Job {
 
 // register pins the job's images and registers the job.
 func (p *PinOptions) register(
-	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest,
+	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest, w api.WriteOptions,
 ) (*api.JobRegisterResponse, error) {
 	mode, pins, err := p.Apply(ctx, a, c, req.Job)
 	if err != nil {
 		return nil, err
 	}
 	req.Pin = mode
-	resp, err := c.RegisterJob(ctx, req, api.WriteOptions{Namespace: req.Job.Namespace})
+	resp, err := c.RegisterJob(ctx, req, w)
 	if err == nil {
 		resp.Pins = append(pins, resp.Pins...)
 	}

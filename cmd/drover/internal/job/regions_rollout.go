@@ -105,7 +105,7 @@ func (r *regionRollout) deploy(ctx, waitCtx context.Context, o *runOptions) erro
 	resp, err := r.client.RegisterJob(ctx, &api.JobRegisterRequest{
 		Job: r.job, EnforceIndex: true, JobModifyIndex: r.JobModifyIndex, Pin: r.pinMode,
 		PreserveCounts: o.preserve.counts, Submission: o.file.Submission,
-	}, api.WriteOptions{Namespace: r.job.Namespace})
+	}, o.monitor.Write(r.job.Namespace))
 	if err == nil {
 		resp.Pins = r.Pins
 		resp, err = o.rerunIfForced(ctx, r.client, resp)
@@ -233,7 +233,7 @@ func (r *regionRollout) revert(ctx context.Context, f *MonitorOptions) string {
 
 	var resp *api.JobRegisterResponse
 	if err == nil {
-		w := api.WriteOptions{Namespace: r.job.Namespace}
+		w := f.Write(r.job.Namespace)
 		resp, err = r.client.RevertJob(ctx, r.job.ID, to.Version, &r.registered.Version, w)
 	}
 	if err != nil {

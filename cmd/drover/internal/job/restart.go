@@ -1,27 +1,19 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/cause"
-	"github.com/drover-io/drover/status/failfast"
 )
 
 // restartOptions holds the flags of `job restart`.
@@ -33,6 +25,7 @@ type restartOptions struct {
 	reschedule      bool
 	noShutdownDelay bool
 	yes, verbose    bool
+	cancel, monitor bool
 	timeout         time.Duration
 }
 
@@ -46,13 +39,17 @@ func newJobRestart(a *cli.App) *cobra.Command {
 after the previous batch is ready again. Restarts never exceed the group's
 disruption budget (update.max_parallel), regardless of the batch size.
 
-With --reschedule, the allocations are replaced instead of restarted.
+The cluster carries out the restart, also if you interrupt the command.
+
+A Compose service or an only replica that gets requests from the ingress is
+replaced instead, the new allocation first, unless it has data or a fixed port.
+With --reschedule, all allocations are replaced.
 
 If a task has force_pull and its tag has a newer build, that build is first
 deployed as a new version of the job, according to the group's update block.
 
 Failed allocations of a service or system job are replaced first, regardless of
-the reschedule policy. Groups restart after their ordered dependencies. A group
+the reschedule policy. Groups restart after their dependencies. A group
 with restart.on_failure that has completed starts again only with --group.`,
 		Example: `  drover job restart hello
   drover job restart --batch-size 25% --batch-wait 30s hello
@@ -66,7 +63,8 @@ with restart.on_failure that has completed starts again only with --group.`,
 			if err != nil {
 				return err
 			}
-			r := &Restarter{restartOptions: o, app: a, Client: c, Job: job, started: time.Now()}
+			r := &restartCommand{restartOptions: o, job: job, started: time.Now()}
+			r.App, r.Client = a, c
 			return r.run(ctx)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
@@ -85,13 +83,16 @@ with restart.on_failure that has completed starts again only with --group.`,
 		"ignore shutdown_delay and send the kill signals immediately")
 	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt for confirmation")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each batch")
+	fs.BoolVar(&o.monitor, "monitor", false, "only show the progress of the restart in progress")
+	fs.BoolVar(&o.cancel, "cancel", false, "cancel the restart in progress after its current batch")
 	cmd.MarkFlagsMutuallyExclusive("reschedule", "task")
+	cmd.MarkFlagsMutuallyExclusive("monitor", "cancel")
 	cli.CompleteFlag(cmd, "on-error", []string{"ask", "fail"})
 	return cmd
 }
 
 func (o *restartOptions) validate() error {
-	if _, err := o.size(100); err != nil {
+	if _, _, err := o.batch(); err != nil {
 		return err
 	}
 	if o.onError != "ask" && o.onError != "fail" {
@@ -109,322 +110,165 @@ func (o *restartOptions) validate() error {
 	return nil
 }
 
-// size returns the number of allocations per batch when n allocations are restarted.
-func (o *restartOptions) size(n int) (int, error) {
-	text, percent := strings.CutSuffix(o.batchSize, "%")
-	size, err := strconv.Atoi(text)
-	if err != nil || size < 1 || percent && size > 100 {
-		return 0, fmt.Errorf("--batch-size must be a positive number or a percentage such as 25%%, not %q", o.batchSize)
-	}
-	if percent {
-		size = max(1, n*size/100)
-	}
-	return size, nil
-}
-
-// Restarter restarts the allocations of one job.
-type Restarter struct {
-	restartOptions
-	app     *cli.App
-	Client  *api.Client
-	Job     api.JobListItem
-	spec    *state.Job // nil until allocations are selected
-	started time.Time
-
-	selected []api.AllocListItem
-}
-
-func (r *Restarter) logf(format string, args ...any) {
-	fmt.Fprintf(r.app.Out, "  %5.1fs  %s\n", time.Since(r.started).Seconds(), fmt.Sprintf(format, args...))
-}
-
-func (r *Restarter) run(ctx context.Context) error {
-	allocs, err := r.selectAllocs(ctx)
-	if err != nil {
-		return err
-	}
-
-	// This comes first, because a broken build may have left nothing running.
-	allocs, deployed, err := r.deployNewest(ctx, allocs)
-	if err != nil || (deployed && len(allocs) == 0) {
-		return err
-	}
-	if len(allocs) == 0 {
-		return fmt.Errorf("job %q has no matching running allocations; list them with `%s`",
-			r.Job.ID, wording.Command("job allocs", r.Job.Namespace, r.Job.ID))
-	}
-
-	size, err := r.size(len(allocs))
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(r.app.Out, "Restarting %s of job %q, %d at a time.\n", cli.Plural(len(allocs), "allocation"),
-		r.Job.ID,
-		min(size, len(allocs)))
-	failed, done := 0, 0
-	for batch := range slices.Chunk(allocs, size) {
-		if done > 0 {
-			if err := r.waitBetweenBatches(ctx); err != nil {
-				return err
-			}
-		}
-		if err := r.restartBatch(ctx, batch); err != nil {
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			failed++
-			if err := r.handleBatchError(err); err != nil {
-				return err
-			}
-		}
-		done += len(batch)
-	}
-	if failed > 0 {
-		fmt.Fprintf(r.app.Out, "Finished after %.1f s; %s failed.\n",
-			time.Since(r.started).Seconds(), cli.Plural(failed, "batch"))
-		return cli.ExitCode(cli.ExitFailure)
-	}
-	if len(allocs) == 1 {
-		_, err = fmt.Fprintf(r.app.Out, "The allocation restarted after %.1f s.\n", time.Since(r.started).Seconds())
-		return err
-	}
-	_, err = fmt.Fprintf(r.app.Out, "All %s restarted after %.1f s.\n", cli.Plural(len(allocs), "allocation"),
-		time.Since(r.started).Seconds())
-	return err
-}
-
-func (r *Restarter) allocs(ctx context.Context) ([]api.AllocListItem, error) {
-	list := cli.JobAllocs(r.Client, r.Job.ID)
-	all, _, err := api.All(ctx, list, api.QueryOptions{Namespace: r.Job.Namespace})
-	return all, err
-}
-
-// restartBatch restarts allocs concurrently and waits until they are ready again.
-func (r *Restarter) restartBatch(ctx context.Context, allocs []api.AllocListItem) error {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	errs := make([]error, len(allocs))
-	var g errgroup.Group
-	g.SetLimit(16)
-	for i, x := range allocs {
-		g.Go(func() error {
-			errs[i] = r.restartAlloc(ctx, x)
-			return nil
-		})
-	}
-	_ = g.Wait() // errors are collected in errs
-	for i, x := range allocs {
-		if errs[i] != nil {
-			r.logf("%s  %s  %s", cli.ShortID(x.ID, r.verbose), x.Name, cli.BriefError(errs[i]))
-			errs[i] = fmt.Errorf("restart %s (%s): %w", x.Name, cli.ShortID(x.ID, false), errs[i])
-		} else {
-			r.logf("%s  %s  restarted", cli.ShortID(x.ID, r.verbose), x.Name)
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// restartAlloc restarts an allocation and waits until it or its replacement is ready.
-func (r *Restarter) restartAlloc(ctx context.Context, x api.AllocListItem) error {
-	if !r.reschedule && r.startsAgain(x) {
-		replacer := *r
-		replacer.reschedule = true
-		return replacer.restartAlloc(ctx, x)
-	}
-
-	q := api.QueryOptions{Namespace: x.Namespace}
-	before, _, err := r.Client.Allocation(ctx, x.ID, q)
-	if err != nil {
-		return err
-	}
-	if before.DesiredStatus == state.DesiredRun { // otherwise a deployment or drain has already replaced it
-		if err := r.request(ctx, x); err != nil {
-			return err
-		}
-	}
-	return r.waitUntilDone(ctx, func() (string, error) {
-		if r.reschedule {
-			return r.PendingReplacement(ctx, x)
-		}
-		after, _, err := r.Client.Allocation(ctx, x.ID, q)
-		switch {
-		case err != nil:
-			return "", err
-		case alloc.IsTerminal(api.AllocListItem{ClientStatus: after.ClientStatus}) &&
-			(after.DesiredStatus == state.DesiredRun || after.ClientStatus == state.ClientFailed):
-			return "", fmt.Errorf("the allocation is %s: %s", after.ClientStatus,
-				cmp.Or(alloc.SimplifyCheckNames(after.ClientDescription),
-					"no reason reported"))
-		case after.DesiredStatus != state.DesiredRun:
-			return r.PendingReplacement(ctx, x)
-		}
-		return cmp.Or(r.pendingTasks(before.TaskStates, after.TaskStates), after.NotReady), nil
-	})
-}
-
-// request sends the request to restart or replace an allocation.
-func (r *Restarter) request(ctx context.Context, x api.AllocListItem) error {
-	w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: r.noShutdownDelay}
-	if r.reschedule {
-		_, err := r.Client.RescheduleAllocation(ctx, x.ID, w)
-		return err
-	}
-	for _, task := range r.tasksOf(x) {
-		_, err := r.Client.QueueRestart(ctx, x.ID, task, min(r.timeout, api.MaxRestartQueue), w)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// PendingReplacement returns why the replacement of an allocation is not ready, or "" if it is. An allocation that
-// the cluster stopped may get no replacement: a rollback gives its slot to an older allocation, and scaling down
-// removes the slot.
-func (r *Restarter) PendingReplacement(ctx context.Context, x api.AllocListItem) (string, error) {
-	all, err := r.allocs(ctx)
-	reason := ""
-	for _, candidate := range all {
-		if candidate.Name != x.Name || candidate.ID == x.ID || candidate.DesiredStatus != state.DesiredRun ||
-			r.reschedule && candidate.CreateIndex <= x.CreateIndex {
-			continue
-		}
-		if candidate.Canary && !x.Canary { // a canary has the same name, but is not a replacement until promoted
-			continue
-		}
-		if done, err := r.hasStarted(candidate); done {
-			return "", err
-		}
-		if hasFailed(x) && hasFailed(candidate) { // the cause of the failure remains
-			return "", fmt.Errorf("the replacement failed: %s", candidate.ClientDescription)
-		}
-		reason = "the replacement allocation is not ready: " + whyNotReady(candidate)
-	}
-	if reason != "" || err != nil {
-		return reason, err
-	}
-	return r.pendingPlacement(ctx, x)
-}
-
-// hasStarted reports whether a replacement is ready or has its final result, and returns its failure.
-func (r *Restarter) hasStarted(x api.AllocListItem) (bool, error) {
-	ready := x.ClientStatus == state.ClientRunning && x.NotReady == ""
-	if r.spec == nil {
-		return ready, nil
-	}
-
-	switch g := r.spec.Group(x.TaskGroup); {
-	case g == nil || !g.MayComplete():
-		return ready, nil
-	case x.ClientStatus == state.ClientFailed && hasExited(r.spec, x):
-		return true, fmt.Errorf("the replacement failed: %s", x.ClientDescription)
-	case x.ClientStatus == state.ClientComplete:
-		return hasExited(r.spec, x), nil
-	}
-	return ready && x.Healthy && !r.spec.AwaitsCompletion(x.TaskGroup), nil
-}
-
-// whyNotReady describes an allocation that is not ready, preferably by the fault of a task.
-func whyNotReady(x api.AllocListItem) string {
-	for _, name := range slices.Sorted(maps.Keys(x.TaskStates)) {
-		if faults := failfast.OfTask(name, x.TaskStates[name], true); len(faults) > 0 {
-			return cli.OneLine(faults[0].Reason)
-		}
-	}
-	return cmp.Or(x.NotReady, x.ClientStatus)
-}
-
-// pendingPlacement returns the reason to keep waiting for a replacement of x to be placed, or "" if the job no longer
-// needs one.
-func (r *Restarter) pendingPlacement(ctx context.Context, x api.AllocListItem) (string, error) {
-	j, _, err := r.Client.Job(ctx, x.JobID, api.QueryOptions{Namespace: x.Namespace})
-	if err != nil {
-		return "", err
-	}
-	if j.Stop {
-		return "", errors.New("the job was stopped")
-	}
-	if g := j.Group(x.TaskGroup); g == nil || !state.OnEveryNode(j.Type) && x.Index >= j.CountInForce(g) {
-		return "", nil
-	}
-	return pendingPreparation(j.JobSummary.Condition.Preparation, x)
-}
-
-// pendingPreparation returns why x has no replacement yet, or an error if that cannot be prepared. p may be nil.
-func pendingPreparation(p *state.Preparation, x api.AllocListItem) (string, error) {
+// batch returns the number of allocations per batch, or else their percentage.
+func (o *restartOptions) batch() (size, percent int, err error) {
+	text, isPercent := strings.CutSuffix(o.batchSize, "%")
+	n, err := strconv.Atoi(text)
 	switch {
-	case p == nil || p.TaskGroup != x.TaskGroup:
-		return "no replacement allocation has been placed yet", nil
-	case p.Status.Failed:
-		return "", fmt.Errorf("the allocation keeps running until its replacement can start: %s",
-			cli.OneLine(p.Status.Error))
+	case err != nil || n < 1 || (isPercent && n > 100):
+		return 0, 0, fmt.Errorf("--batch-size must be a positive number or a percentage such as 25%%, not %q",
+			o.batchSize)
+	case isPercent:
+		return 0, n, nil
 	}
-	const fetching = "a node is fetching the images and secrets of the replacement"
-	return cmp.Or(p.Status.Error, p.Status.Download, fetching), nil
+	return n, 0, nil
 }
 
-// pendingTasks returns why the selected tasks have not restarted yet, or "" if they have.
-func (r *Restarter) pendingTasks(before, after map[string]state.TaskState) string {
-	for _, name := range slices.Sorted(maps.Keys(before)) {
-		prev, cur := before[name], after[name]
-		switch {
-		case len(r.tasks) > 0 && !slices.Contains(r.tasks, name):
-		case cause.OfRestart(cur.RestartCause, cur.RestartPending) == cause.UserRequest:
-			return "the restart is waiting for the disruption budget because other allocations in the group are not " +
-				"ready"
-		case prev.State != state.TaskRunning, cur.State == state.TaskDead && !cur.Failed:
-		case cur.State != state.TaskRunning || cur.StartedAt <= prev.StartedAt:
-			return fmt.Sprintf("task %q has not restarted yet", name)
+// request returns the request for valid options.
+func (o *restartOptions) request() *api.JobRestartRequest {
+	req := &api.JobRestartRequest{
+		Groups: o.groups, Tasks: o.tasks, Reschedule: o.reschedule, Timeout: o.timeout,
+		NoShutdownDelay: o.noShutdownDelay,
+		PauseBetween:    o.batchWait == "ask" && !o.yes, ContinueOnError: o.onError == "ask" && o.yes,
+	}
+	req.BatchSize, req.BatchPercent, _ = o.batch()
+	req.BatchWait, _ = time.ParseDuration(o.batchWait) // 0 for "ask"
+	return req
+}
+
+// restartCommand requests the restart of one job, and shows its progress.
+type restartCommand struct {
+	restartOptions
+	cli.RestartWatcher
+	job     api.JobListItem
+	started time.Time
+}
+
+func (r *restartCommand) run(ctx context.Context) error {
+	r.Report = r.printStep
+	r.Command = func(flag string) string { return CommandLine(r.App, "restart "+flag, r.job.Namespace, r.job.ID) }
+	if r.cancel || r.monitor {
+		return r.attach(ctx)
+	}
+
+	resp, err := r.Client.RestartJob(ctx, r.job.ID, r.request(), api.WriteOptions{Namespace: r.job.Namespace})
+	if err != nil {
+		return err
+	}
+	r.Restart = resp.Restart
+	if err := r.followNewest(ctx, resp.Deployment); err != nil || len(r.Restart.Steps) == 0 {
+		return err
+	}
+	return r.follow(ctx)
+}
+
+// attach cancels the job's restarts in progress, or follows the newest.
+func (r *restartCommand) attach(ctx context.Context) error {
+	open, err := cli.OpenRestarts(ctx, r.Client, r.job.Namespace, r.job.ID, false)
+	switch {
+	case err != nil:
+		return err
+	case len(open) == 0:
+		return fmt.Errorf("no restart of job %q is in progress", r.job.ID)
+	case r.cancel:
+		return cli.CancelRestarts(ctx, r.App, r.Client, open)
+	}
+
+	r.Restart = &open[0]
+	return r.follow(ctx)
+}
+
+// followNewest monitors the deployment of the newest builds, which may be nil.
+func (r *restartCommand) followNewest(ctx context.Context, resp *api.JobRegisterResponse) error {
+	if resp == nil {
+		return nil
+	}
+	for _, w := range resp.Warnings {
+		fmt.Fprintln(r.App.Err, "Warning:", w)
+	}
+	if !resp.Changed {
+		return nil
+	}
+
+	writePins(r.App.Out, resp.Pins)
+	fmt.Fprintf(r.App.Out, "Deploying the newest build as version %d of job %q.\n", resp.Version, r.job.ID)
+	monitor := MonitorOptions{Timeout: r.timeout, verbose: r.verbose}
+	return monitor.Monitor(ctx, r.App, r.Client, resp, r.started)
+}
+
+// follow prints the progress of the restart, and asks whenever it waits for a user.
+func (r *restartCommand) follow(ctx context.Context) error {
+	total := len(r.Restart.Steps)
+	fmt.Fprintf(r.App.Out, "Restarting %s of job %q, %d at a time.\n", cli.Plural(total, "allocation"), r.job.ID,
+		min(r.Restart.BatchSize, total))
+
+	for {
+		if ended, err := r.Follow(ctx); !ended {
+			return err
 		}
+
+		question := r.question()
+		if question == "" {
+			return r.finish()
+		}
+		if !r.yes {
+			if err := r.App.Confirm(question); err != nil {
+				return r.decline(ctx, err)
+			}
+		}
+		if err := r.Steer(ctx, r.Client.ResumeRestart); err != nil {
+			return err
+		}
+	}
+}
+
+// question returns what the user must confirm for the restart to continue, or "" if it has ended.
+func (r *restartCommand) question() string {
+	mayAsk := r.onError == "ask" && !r.yes && cli.IsTerminal(r.App.In)
+	switch status := r.Restart.Status; {
+	case status == state.RestartPaused:
+		return "Restart the next batch?"
+	case status == state.RestartFailed && mayAsk && r.Restart.Count(state.StepPending) > 0:
+		return "Continue anyway?"
 	}
 	return ""
 }
 
-// waitUntilDone polls pending until it returns no reason to keep waiting. It retries while the cluster is unavailable.
-func (r *Restarter) waitUntilDone(ctx context.Context, pending func() (string, error)) error {
-	last := "no response from the cluster"
-	for {
-		reason, err := pending()
-		switch {
-		case ctx.Err() != nil:
-			return fmt.Errorf("not ready after %s: %s", r.timeout, last)
-		case errors.Is(err, api.ErrNoLeader), errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable):
-			last = cli.BriefError(err)
-		case err != nil || reason == "":
-			return err
-		default:
-			last = alloc.SimplifyCheckNames(reason)
-		}
-		_ = pause.For(ctx, cli.RetryInterval)
+// decline ends a paused restart that the user does not want to continue, and returns why.
+func (r *restartCommand) decline(ctx context.Context, why error) error {
+	if r.Restart.Status != state.RestartPaused || ctx.Err() != nil {
+		return why
 	}
+	return errors.Join(why, r.Steer(ctx, r.Client.CancelRestart))
 }
 
-// waitBetweenBatches sleeps or prompts the user, according to --batch-wait.
-func (r *Restarter) waitBetweenBatches(ctx context.Context) error {
-	if r.batchWait == "ask" {
-		return r.confirm("Restart the next batch?")
+func (r *restartCommand) printStep(step *state.RestartStep) {
+	result := "restarted"
+	switch step.Status {
+	case state.StepFailed:
+		result = cli.OneLine(alloc.SimplifyCheckNames(step.Reason))
+	case state.StepSkipped:
+		result = "is no longer needed"
 	}
-	d, err := time.ParseDuration(r.batchWait)
-	if err != nil {
-		return err
-	}
-	if d > 0 && pause.For(ctx, d) != nil {
-		return ctx.Err()
-	}
-	return nil
+	fmt.Fprintf(r.App.Out, "  %5.1fs  %s  %s  %s\n", time.Since(r.started).Seconds(),
+		cli.ShortID(step.AllocID, r.verbose), step.Name, result)
 }
 
-// handleBatchError returns nil if the restart should continue after a batch failed with err.
-func (r *Restarter) handleBatchError(err error) error {
-	if r.onError == "fail" || !r.yes && !cli.IsTerminal(r.app.In) {
-		return err
+// finish reports the result of a restart that has ended.
+func (r *restartCommand) finish() (err error) {
+	done, total, elapsed := r.Restart.Count(state.StepDone), len(r.Restart.Steps), time.Since(r.started).Seconds()
+	switch {
+	case r.Restart.Status == state.RestartCancelled:
+		return fmt.Errorf("the restart was cancelled after %d of %s", done, cli.Plural(total, "allocation"))
+	case r.Restart.Status != state.RestartComplete:
+		return fmt.Errorf("restart %s", alloc.SimplifyCheckNames(r.Restart.Description))
+	case done < total:
+		_, err = fmt.Fprintf(r.App.Out, "Restarted %d of %s after %.1f s.\n", done, cli.Plural(total, "allocation"),
+			elapsed)
+	case total == 1:
+		_, err = fmt.Fprintf(r.App.Out, "The allocation restarted after %.1f s.\n", elapsed)
+	default:
+		_, err = fmt.Fprintf(r.App.Out, "All %s restarted after %.1f s.\n", cli.Plural(total, "allocation"), elapsed)
 	}
-	return r.confirm("Continue anyway?")
-}
-
-func (r *Restarter) confirm(question string) error {
-	if r.yes {
-		return nil
-	}
-	return r.app.Confirm(question)
+	return err
 }

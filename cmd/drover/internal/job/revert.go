@@ -71,7 +71,7 @@ prompts, unless --yes is set. Interrupting it does not stop the restore.`,
 				started, prior.Value = time.Now(), cmp.Or(prior.Value, &job.Version)
 			}
 
-			resp, err := c.RevertJob(ctx, job.ID, to.Version, prior.Value, api.WriteOptions{Namespace: job.Namespace})
+			resp, err := c.RevertJob(ctx, job.ID, to.Version, prior.Value, f.Write(job.Namespace))
 			if err != nil {
 				return err
 			}

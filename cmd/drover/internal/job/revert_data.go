@@ -36,7 +36,7 @@ type DataRevert struct {
 // Run describes the revert, prompts, starts it and, unless f detaches, waits until the data has been restored.
 func (r *DataRevert) Run(ctx context.Context, a *cli.App, c *api.Client,
 	f *MonitorOptions) (*api.ApplyResponse, error) {
-	w := api.WriteOptions{Namespace: r.Namespace}
+	w := f.Write(r.Namespace)
 	plan, err := r.Send(ctx, r.Name, api.DataRevertRequest{Version: r.Version, DryRun: true}, w)
 	if errors.Is(err, api.ErrUnknownOutcome) { // a dry run writes nothing
 		return nil, errors.New("the leader or a volume's node did not respond, and nothing was reverted\n  See " +

@@ -134,7 +134,7 @@ func runJob(ctx context.Context, a *cli.App, o *runOptions, path string) error {
 func (o *runOptions) register(
 	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest,
 ) (*api.JobRegisterResponse, error) {
-	resp, err := o.pin.register(ctx, a, c, req)
+	resp, err := o.pin.register(ctx, a, c, req, o.monitor.Write(req.Job.Namespace))
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ Scaling any other group creates a new version of the job. The next
 			if err != nil {
 				return err
 			}
-			resp, err := c.Scale(ctx, job.ID, req, api.WriteOptions{Namespace: job.Namespace})
+			resp, err := c.Scale(ctx, job.ID, req, f.Write(job.Namespace))
 			switch {
 			case err != nil:
 				return err

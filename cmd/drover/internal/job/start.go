@@ -44,7 +44,7 @@ not succeed, each group starts with the version that last served instead. Use
 			if force {
 				start = c.RunJobAgain
 			}
-			resp, err := start(ctx, job.ID, api.WriteOptions{Namespace: job.Namespace})
+			resp, err := start(ctx, job.ID, f.Write(job.Namespace))
 			if err != nil {
 				return err
 			}

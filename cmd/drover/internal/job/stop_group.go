@@ -57,7 +57,7 @@ func (f *MonitorOptions) setCount(ctx context.Context, a *cli.App, c *api.Client
 
 	started := time.Now()
 	f.scale = &api.ScaleRequest{Target: map[string]string{"Group": group}, Count: &count}
-	resp, err := c.Scale(ctx, job.ID, *f.scale, api.WriteOptions{Namespace: job.Namespace})
+	resp, err := c.Scale(ctx, job.ID, *f.scale, f.Write(job.Namespace))
 	if err != nil {
 		return err
 	}

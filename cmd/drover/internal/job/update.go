@@ -53,7 +53,7 @@ To change other settings, use "drover deploy", "drover job run" or "drover apply
 
 			started := time.Now()
 			req := &api.JobUpdateRequest{JobID: job.ID, JobModifyIndex: plan.JobModifyIndex, Pins: plan.Pins}
-			resp, err := c.UpdateJob(ctx, req, api.WriteOptions{Namespace: job.Namespace})
+			resp, err := c.UpdateJob(ctx, req, f.Write(job.Namespace))
 			if err != nil {
 				return err
 			}

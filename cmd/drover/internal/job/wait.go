@@ -103,20 +103,19 @@ func (w *waiter) wait(ctx context.Context) error {
 		}
 
 		w.printCounts(v.Total)
-		settling := w.goal == verdict.Healthy && len(w.unsettled(v, time.Now())) > 0
-		if v.Code == state.VerdictSucceeded && !settling {
+		if v.Code == state.VerdictSucceeded {
 			return w.printf("Job %q is %s after %.1f s%s.\n", w.id, w.goal, w.elapsed(), w.unconfirmedSuffix(allocs))
 		}
-		pause = w.pause(v, settling)
+		pause = w.pause(v)
 	}
 }
 
 // pause returns how soon to poll again even if nothing changes, or 0.
-func (w *waiter) pause(v state.Verdict, settling bool) time.Duration {
+func (w *waiter) pause(v state.Verdict) time.Duration {
 	d := v.Deployment.Code
 	accepted := d == "" || d == state.VerdictSucceeded || d == state.VerdictRecovered
 	switch {
-	case settling, v.Total.Stabilizing > 0, w.goal == verdict.Healthy && !accepted:
+	case v.Total.Stabilizing > 0, w.goal == verdict.Healthy && !accepted:
 		return stableAfter / 4
 	case w.job.Type == state.JobTypeSysBatch && !w.job.Stop:
 		return stableAfter // nodes can change without a change to the job

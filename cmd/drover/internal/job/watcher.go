@@ -50,10 +50,8 @@ type jobWatcher struct {
 	lastEvents      map[string]state.TaskEvent // last event seen, by allocation ID and task
 	deduper         alloc.MessageDeduper       // long messages already printed
 	reported        map[string]bool            // causes already printed; see firstReport
-	changedTasks    map[string]bool            // tasks with an event during monitoring, keyed like lastEvents
 	onCrash         func(api.AllocListItem)    // called after an exit is printed; may be nil
 	runningSince    map[string]time.Time       // time first seen running, by runKey
-	notReadySince   map[string]time.Time       // time first seen not ready, by allocation ID
 	failingSince    time.Time                  // when the cluster became unreachable; zero while it is reachable
 	progressText    string                     // most recent progress text
 	progressShownAt time.Time
@@ -63,8 +61,7 @@ type jobWatcher struct {
 func newJobWatcher(a *cli.App, c *api.Client, namespace, id string) *jobWatcher {
 	return &jobWatcher{app: a, client: c, namespace: namespace, id: id, started: time.Now(),
 		statuses: map[string]string{}, lastEvents: map[string]state.TaskEvent{}, deduper: alloc.MessageDeduper{},
-		reported: map[string]bool{}, changedTasks: map[string]bool{},
-		runningSince: map[string]time.Time{}, notReadySince: map[string]time.Time{}}
+		reported: map[string]bool{}, runningSince: map[string]time.Time{}}
 }
 
 // manyAllocs is the number of allocations above which only failures are reported individually.
@@ -105,6 +102,9 @@ func (w *jobWatcher) poll(ctx context.Context, wait time.Duration) ([]api.AllocL
 			return w.allocs, nil
 		case expired && w.job == nil:
 			continue // the first read has not completed yet
+		case expired && wait > 0 && awaits(w.verdict, verdict.AwaitsUptime):
+			w.lastIndex = 0 // only time ends that wait, and time wakes no blocking query
+			continue
 		case expired:
 			return w.allocs, nil // the wait elapsed without a change
 		case cli.IsNotFound(err), errors.Is(err, api.ErrForbidden), errors.Is(err, api.ErrInvalid):
@@ -324,7 +324,6 @@ func (w *jobWatcher) printEvents(x api.AllocListItem, quiet bool) {
 			if quiet || !relevant {
 				continue
 			}
-			w.changedTasks[key] = true
 			if isNotable(e) || e.Type == state.TaskEventWarning {
 				w.printEvent(x, task, e)
 			}

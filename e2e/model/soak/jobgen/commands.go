@@ -38,7 +38,7 @@ type command struct {
 
 func commands() []command {
 	return []command{
-		{"break", 9, breakTask}, {"scale", 5, scale}, {"stop", 3, stopAndStart}, {"revert", 9, revert},
+		{"break", 9, breakStarted}, {"scale", 5, scale}, {"stop", 3, stopAndStart}, {"revert", 9, revert},
 		{"prune", 3, renameJob}, {"misbind", 12, misbind}, {"deploy", 6, deploy},
 		{"unreachable-image", 5, withhold(NoImage)}, {"missing-secret", 5, withhold(NoVariable, NoItem, NoEnvItem)},
 	}
@@ -71,6 +71,15 @@ func breakTask(e *editor, earlier []Step) []Step {
 	want.LastID = e.job.LastID
 	reverts := slices.ContainsFunc(e.job.Groups, func(g *Group) bool { return g.AutoRevert })
 	return []Step{{Action: Break, File: e.job, Group: g.ID, Want: want, Failed: !reverts}}
+}
+
+// breakStarted is breakTask for a version that starts. Without auto_revert, a group with data returns only if its node
+// has seen no traffic, which the model cannot predict.
+func breakStarted(e *editor, earlier []Step) []Step {
+	if e.group.KeepsData() && !e.group.AutoRevert {
+		return nil
+	}
+	return breakTask(e, earlier)
 }
 
 // withhold is like breakTask for a task that cannot start, so that the old version must keep serving in any group.

@@ -25,6 +25,5 @@ func (f *file) snapshots(g *Group) {
 		f.line(`snapshot = ["%s"]`, strings.Join(listed, `", "`))
 	}
 
-	// Without auto_revert, a failed version would be rolled back only if it has started and was never ready.
 	f.lineIf(g.RevertData && g.AutoRevert, "revert_data = true")
 }

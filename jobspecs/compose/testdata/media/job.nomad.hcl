@@ -3,8 +3,7 @@
 job "media" {
   group "jellyfin" {
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {
@@ -87,8 +86,7 @@ job "media" {
 
   group "vpn" {
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {

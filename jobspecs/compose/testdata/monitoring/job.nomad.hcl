@@ -3,8 +3,7 @@
 job "monitoring" {
   group "prometheus" {
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {
@@ -84,8 +83,7 @@ job "monitoring" {
 
   group "grafana" {
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {

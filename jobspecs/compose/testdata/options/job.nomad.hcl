@@ -18,8 +18,7 @@ job "options" {
     }
 
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {

@@ -3,8 +3,7 @@
 job "thumbnails" {
   group "broker" {
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {

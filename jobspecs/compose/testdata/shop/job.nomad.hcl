@@ -90,8 +90,7 @@ job "shop" {
 
   group "db" {
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {

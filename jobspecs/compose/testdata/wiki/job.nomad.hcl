@@ -9,8 +9,7 @@ job "wiki" {
     }
 
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {
@@ -104,8 +103,7 @@ job "wiki" {
 
   group "database" {
     update {
-      no_fallback = true
-      max_surge   = 0
+      max_surge = 0
     }
 
     network {

@@ -1,0 +1,2 @@
+// Package restartleader is the leader's loop for restarts and rebalancings. Package restart makes its decisions.
+package restartleader
