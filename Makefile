@@ -48,6 +48,7 @@ deps-nginx:
 
 deps: ## install missing Debian packages that the demo and the tests need
 	@bash dist/deps.sh
+	@[ -z "$$CI" ] || bash dist/modules.sh
 
 demo: deps-postgres build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a database's node, reboot it, undo a migration, scale under load (KEEP=1, DRIVER=exec)
 	@$(BUILD) -o $(BIN)/demo ./e2e/demo
