@@ -94,8 +94,8 @@ func TestComposeInRestrictedNamespace(t *testing.T) {
 		h.file(".env", "DB_PASSWORD=sesame")
 		project := composeShop("web") + "  db: {image: " + kubeImage + ", mem_limit: 200m, mem_reservation: 50m"
 
-		h.file("compose.yml", project+", stop_grace_period: 1m, volumes: [./.env:/.env]}")
-		x := h.pipe("", apply+" --dry-run", 0, "Tasks may take 1m0s to stop")
+		h.file("compose.yml", project+", volumes: [./.env:/.env]}")
+		x := h.pipe("", apply+" --dry-run", 0, `Job "shop" would be created`)
 		if strings.Contains(x.all(), "use secrets/") {
 			t.Errorf("got advice for job files:\n%s", x.all())
 		}
