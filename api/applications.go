@@ -1,6 +1,8 @@
 package api
 
 import (
+	"context"
+	"net/url"
 	"reflect"
 
 	"github.com/drover-io/drover/api/appview"
@@ -25,7 +27,7 @@ func applicationRoutes() []Route {
 	}
 }
 
-// releaseRoutes returns the routes of the versions of applications. They serve the web UI, and have no client methods.
+// releaseRoutes returns the routes of the versions of applications.
 func releaseRoutes() []Route {
 	return []Route{
 		{
@@ -41,4 +43,11 @@ func releaseRoutes() []Route {
 			Doc: "describe what the revert of a job or stack would do",
 		},
 	}
+}
+
+// StackReleases returns the versions of a stack with their authors, results and changes.
+func (c *Client) StackReleases(
+	ctx context.Context, name string, q QueryOptions,
+) (*appview.ReleaseList, QueryMeta, error) {
+	return readInto[*appview.ReleaseList](ctx, c, "release.list", name, q, url.Values{"is_stack": {"true"}})
 }

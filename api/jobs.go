@@ -62,6 +62,10 @@ type JobRegisterRequest struct {
 	// Stopped stores the job without starting it, and keeps it until it is started or purged. It is refused for a job
 	// that has been started.
 	Stopped bool `json:",omitempty"`
+
+	// Release records what the job was made of. Without it, the leader derives one from Submission and the stored job.
+	// An empty Origin is derived too. A cluster below level 8 stores no record.
+	Release *state.Release `json:",omitempty"`
 }
 
 // JobRegisterResponse is the result of registering a job.
@@ -88,6 +92,10 @@ type JobRegisterResponse struct {
 	ParameterizedJob bool `json:",omitempty"`
 	// Override is set if the request has set the count of a group that is scaled automatically.
 	Override *ScalingOverride `json:",omitempty"`
+
+	// Stack is the job's stack, if the newest version of that has this version of the job. StackVersion is its number.
+	Stack        string `json:",omitempty"`
+	StackVersion uint64 `json:",omitempty"`
 }
 
 // JobPlanRequest requests a dry run of a job registration.
@@ -194,6 +202,7 @@ type JobView struct {
 	HasSubmission     bool    `json:",omitempty"` // whether the job's source is stored
 
 	NewerImages []state.NewerImage `json:",omitempty"` // the images whose tags have moved
+	Release     *state.Release     `json:",omitempty"` // of this version; servers below level 8 omit it
 }
 
 func jobRoutes() []Route {

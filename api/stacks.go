@@ -61,6 +61,7 @@ type ApplyJob struct {
 	JobModifyIndex uint64 // must match the stored job's; 0 means it must not exist
 
 	Submission *state.Submission `json:",omitempty"` // as in JobRegisterRequest
+	Release    *state.Release    `json:",omitempty"` // likewise
 }
 
 // ApplyResponse is the result of an ApplyRequest or of reverting a stack.

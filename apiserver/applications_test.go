@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/appview"
 	"github.com/drover-io/drover/api/deploy"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -171,8 +170,8 @@ func TestApplicationOrigins(t *testing.T) {
 			j.TaskGroups[0].Tasks[0].Config = map[string]any{"image": "web:1@" + digest}
 			j.Meta = map[string]string{"header": header}
 			file := &state.Submission{Format: state.FormatHCL, Source: header + `job "web" {}`}
-			build := origin.Build{Digest: state.ShortDigest(digest), Commit: strings.Repeat("c", 40)}
-			origin.WriteBuilds(file, j, []origin.Build{build})
+			build := state.Build{Digest: state.ShortDigest(digest), Commit: strings.Repeat("c", 40)}
+			file.Source = state.Release{Builds: []state.Build{build}}.InComments(file.Source)
 			h.must(state.RegisterJob{Job: j, Submission: file})
 
 			j = new(*j)

@@ -89,7 +89,7 @@ func planImageUpdate(c *call) (*api.JobPlanResponse, error) {
 	}
 	c.redactPlan(view)
 	out.PlanView, out.Warnings = *view, append(out.Warnings, c.caveats(snap, applied.Job)...)
-	c.describePlan(snap, out, applied.Job, applied.Submission)
+	c.describePlan(snap, out, applied)
 	return out, nil
 }
 

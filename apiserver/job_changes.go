@@ -103,6 +103,11 @@ func (c *call) registerResponse(res state.RegisterJobResult) *api.JobRegisterRes
 		if res.Changed && j.Version == res.Version {
 			out.Reason = j.Reason
 		}
+
+		k := snap.Stack(j.Namespace, j.Stack)
+		if k != nil && j.Version == res.Version && k.Versions[0].Has(snap.StackMember(j)) {
+			out.Stack, out.StackVersion = k.Name, k.Versions[0].Version
+		}
 	}
 	return out
 }
@@ -113,7 +118,7 @@ func (c *call) register(job *state.Job, req *registerEnvelope) (state.RegisterJo
 	for try := 1; ; try++ {
 		cmd := state.RegisterJob{
 			RequestID: c.requestID, Job: job, EnforceIndex: req.EnforceIndex, JobModifyIndex: req.JobModifyIndex,
-			Time: c.s.b.Now(), Submission: req.Submission, Stopped: req.Stopped,
+			Time: c.s.b.Now(), Submission: req.Submission, Release: req.Release, Stopped: req.Stopped,
 		}
 		if req.PreserveCounts || req.PreserveResources {
 			snap := c.s.b.State.Snapshot()

@@ -8,6 +8,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apply/jobchange"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,26 +23,23 @@ func (c *call) comparableItems(snap *state.Snapshot, namespace string) jobchange
 	}
 }
 
-// withSource adds the job file to a stored version, which may be nil.
-func withSource(snap *state.Snapshot, j *state.Job) jobchange.Version {
+// withRelease adds the record to a stored version, which may be nil.
+func withRelease(snap *state.Snapshot, j *state.Job) jobchange.Version {
 	if j == nil {
 		return jobchange.Version{}
 	}
-	return jobchange.Version{Job: j, Source: snap.Submission(j.Namespace, j.ID, j.Version)}
+	return jobchange.Version{Job: j, Release: snap.Release(j)}
 }
 
-// describePlan completes the plan for a job. source is nil if the request has no job file.
-func (c *call) describePlan(snap *state.Snapshot, plan *api.JobPlanResponse, job *state.Job, source *state.Submission) {
-	if source == nil { // an earlier version may have recorded the commit of its image
-		source = &state.Submission{}
-		for _, v := range snap.JobVersions(job.Namespace, job.ID) {
-			if stored := withSource(snap, v).Source; stored != nil {
-				source.Source += stored.Source + "\n"
-			}
-		}
+// describePlan completes the plan for a job.
+func (c *call) describePlan(snap *state.Snapshot, plan *api.JobPlanResponse, planned state.AppliedJob) {
+	job := planned.Job
+	after := jobchange.Version{Job: job, Release: origin.Record(snap, job, planned.Submission, planned.Release)}
+	for _, v := range snap.JobVersions(job.Namespace, job.ID) { // any of them may know the commit of an image
+		after.Release.Builds = append(after.Release.Builds, snap.Release(v).Builds...)
 	}
 
-	before, after := withSource(snap, snap.Job(job.Namespace, job.ID)), jobchange.Version{Job: job, Source: source}
+	before := withRelease(snap, snap.Job(job.Namespace, job.ID))
 	plan.Settings = jobchange.Describe(plan.Diff, before, after, c.comparableItems(snap, job.Namespace))
 	plan.Superseded = c.supersededWarnings(snap, job)
 }

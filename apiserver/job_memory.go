@@ -44,7 +44,7 @@ func (m *jobMemory) add(snap *state.Snapshot, namespace string, n, share int) bo
 func storedJobs(snap *state.Snapshot, cmd state.Command) []state.AppliedJob {
 	switch cmd := cmd.(type) {
 	case state.RegisterJob:
-		return []state.AppliedJob{{Job: cmd.Job, Submission: cmd.Submission}}
+		return []state.AppliedJob{{Job: cmd.Job, Submission: cmd.Submission, Release: cmd.Release}}
 	case state.ApplyJobs:
 		return cmd.Jobs
 	case state.RevertStack:

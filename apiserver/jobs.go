@@ -86,6 +86,7 @@ type registerEnvelope struct {
 	PreserveResources bool
 
 	Submission *state.Submission
+	Release    *state.Release
 	Stopped    bool
 }
 
@@ -103,6 +104,9 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 		return nil, err
 	}
 	warnings = slices.Concat(warnings, described, apply.KeepPods(c.s.b.State.Snapshot(), job))
+	if req.Release, err = releaseOf(c.s.b.State.Snapshot(), job, req.Submission, req.Release); err != nil {
+		return nil, err
+	}
 	text, extra := storableSubmission(req.Submission)
 	req.Submission = text
 	warnings = append(warnings, extra...)
@@ -254,7 +258,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if stored != nil && !view.Changes() {
 		out.FinishedAt = snap.Date(snap.JobFinished(stored))
 	}
-	c.describePlan(snap, out, job, nil)
+	c.describePlan(snap, out, state.AppliedJob{Job: job})
 	return out, nil
 }
 
@@ -287,7 +291,7 @@ func readJobVersions(c *call, snap *state.Snapshot) (*api.JobVersionsResponse, e
 	out, items := &api.JobVersionsResponse{}, c.comparableItems(snap, c.opts.namespace)
 	for i, v := range versions {
 		out.Versions = append(out.Versions, snap.DatedJob(v))
-		after, before := withSource(snap, v), base
+		after, before := withRelease(snap, v), base
 		out.Commits = append(out.Commits, after.Commits())
 
 		if base == nil && i+1 < len(versions) {
@@ -296,7 +300,7 @@ func readJobVersions(c *call, snap *state.Snapshot) (*api.JobVersionsResponse, e
 		if before != nil {
 			diff := state.DiffJobs(before, v)
 			out.Diffs = append(out.Diffs, diff)
-			out.Settings = append(out.Settings, jobchange.Describe(diff, withSource(snap, before), after, items))
+			out.Settings = append(out.Settings, jobchange.Describe(diff, withRelease(snap, before), after, items))
 		}
 	}
 	return out, nil

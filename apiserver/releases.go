@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api/appview"
+	"github.com/drover-io/drover/apply/applications"
 	"github.com/drover-io/drover/apply/git/stacksource"
 	"github.com/drover-io/drover/apply/jobchange"
 	"github.com/drover-io/drover/state"
@@ -58,15 +59,15 @@ func listReleases(c *call, snap *state.Snapshot) (*appview.ReleaseList, error) {
 	}
 
 	out := &appview.ReleaseList{Releases: []appview.Release{}}
-	if h.stack != nil { // rollbacks, scaling and edits of single jobs create no version of their stack
-		drift := h.release(state.StackVersion{Version: h.versions[0].Version, Jobs: h.current}, h.versions)
-		drift.Drift = true
-		if len(drift.Changes) > 0 {
-			out.Releases = append(out.Releases, drift)
-		}
+	if drift := h.drift(); len(drift.Changes) > 0 {
+		out.Releases = append(out.Releases, drift)
 	}
+
+	live, isLive := h.live()
 	for i, v := range h.versions {
-		out.Releases = append(out.Releases, h.release(v, h.versions[i+1:]))
+		r := h.release(v, h.versions[i+1:])
+		r.Live, r.Scalings = isLive && v.Version == live, h.scalings(v)
+		out.Releases = append(out.Releases, r)
 	}
 
 	if r := h.restore(); r != nil {
@@ -77,10 +78,51 @@ func listReleases(c *call, snap *state.Snapshot) (*appview.ReleaseList, error) {
 	return out, nil
 }
 
+// drift describes the jobs that were stopped or started since the newest version of a stack. Below level 8, rollbacks
+// and edits of single jobs create no version of their stack either.
+func (h *releaseHistory) drift() (r appview.Release) {
+	if h.stack == nil {
+		return r
+	}
+
+	now := state.StackVersion{Version: h.versions[0].Version}
+	for _, j := range h.current {
+		now.Jobs = append(now.Jobs, h.snap.StackMember(h.snap.Job(h.namespace, j.ID)))
+	}
+	r = h.release(now, h.versions)
+	r.Drift = true
+	return r
+}
+
+// live returns the version that runs, unless all jobs are stopped.
+func (h *releaseHistory) live() (version uint64, found bool) {
+	var jobs []*state.Job
+	for _, j := range h.current {
+		jobs = append(jobs, h.snap.Job(h.namespace, j.ID))
+	}
+	if len(jobs) == 0 {
+		return 0, false
+	}
+	return applications.RunningRelease(h.snap, h.stack, jobs), true
+}
+
+func (h *releaseHistory) scalings(v state.StackVersion) (versions []uint64) {
+	if h.stack == nil || len(v.Jobs) != 1 {
+		return nil
+	}
+
+	for _, j := range h.snap.JobVersions(h.namespace, v.Jobs[0].ID) {
+		if j.Version != v.Jobs[0].Version && h.snap.StackMember(j) == v.Jobs[0] {
+			versions = append(versions, j.Version)
+		}
+	}
+	return versions
+}
+
 // release describes a version that follows the earlier ones.
 func (h *releaseHistory) release(v state.StackVersion, earlier []state.StackVersion) appview.Release {
 	r := appview.Release{Version: v.Version, Reason: v.Reason, HasSnapshots: h.hasSnapshots(v.Jobs), Commit: v.Commit}
-	if r.Commit == "" {
+	if r.Commit == "" && h.stack != nil && h.snap.StackSource(h.namespace, h.stack.Name) != nil {
 		r.Commit = stacksource.MatchingCommit(h.snap, h.namespace, v.Jobs, earlier)
 	}
 
@@ -96,9 +138,11 @@ func (h *releaseHistory) release(v state.StackVersion, earlier []state.StackVers
 			continue
 		}
 
-		v.Time = max(v.Time, j.SubmitTime)
-		r.By, r.Reason = cmp.Or(r.By, j.SubmittedBy), cmp.Or(r.Reason, j.Reason)
-		r.Commit = cmp.Or(r.Commit, withSource(h.snap, j).Commits())
+		// The other jobs of the oldest stored release were submitted with earlier ones.
+		if j.SubmitTime >= v.Time {
+			v.Time, r.By, r.Reason = j.SubmitTime, j.SubmittedBy, cmp.Or(r.Reason, j.Reason)
+		}
+		r.Commit = cmp.Or(r.Commit, withRelease(h.snap, j).Commits())
 		if j.VersionTag != nil && h.stack == nil {
 			r.Tag = j.VersionTag.Name
 		}
@@ -113,6 +157,9 @@ func (h *releaseHistory) release(v state.StackVersion, earlier []state.StackVers
 
 // addOutcome gives a release the verdict on the deployment of one of its jobs, if that is worse.
 func (h *releaseHistory) addOutcome(r *appview.Release, j *state.Job) {
+	if h.stack != nil {
+		j = h.snap.DeployedAs(j.Namespace, state.StackJob{ID: j.ID, Version: j.Version})
+	}
 	if next := h.snap.JobVersion(j.Namespace, j.ID, j.Version+1); next != nil && next.AutoReverted() {
 		r.RolledBack = true
 	}
@@ -151,8 +198,8 @@ func (h *releaseHistory) changes(after *state.Snapshot, from, to []state.StackJo
 
 		if updated := after.JobVersion(h.namespace, member.ID, member.Version); old != nil && updated != nil {
 			change.Diff = state.DiffJobs(old, updated)
-			described := jobchange.Describe(change.Diff, withSource(h.snap, old), withSource(after, updated), h.items)
-			change.Settings = jobchange.Brief(described)
+			was, is := withRelease(h.snap, old), withRelease(after, updated)
+			change.Settings = jobchange.Brief(jobchange.Describe(change.Diff, was, is, h.items))
 		}
 		if change.Starts || len(change.Diff) > 0 {
 			all = append(all, change)

@@ -49,6 +49,7 @@ type appliedJSON struct {
 	Job            json.RawMessage
 	JobModifyIndex uint64
 	Submission     *state.Submission
+	Release        *state.Release
 }
 
 // jobNotes holds the warnings and image pins of one applied job.
@@ -87,9 +88,15 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		if err != nil {
 			return cmd, nil, err
 		}
+		release, err := releaseOf(snap, job, a.Submission, a.Release)
+		if err != nil {
+			return cmd, nil, err
+		}
 		text, extra := storableSubmission(a.Submission)
 		warnings = slices.Concat(warnings, kept.warnings, extra)
-		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text})
+		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{
+			Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text, Release: release,
+		})
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), kept.pins})
 	}
 
@@ -257,7 +264,7 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 		notes[i].warnings = append(notes[i].warnings, c.planWarnings(snap, cmd.Jobs[i].Job)...)
 		out.Jobs = append(out.Jobs, api.JobPlanResponse{PlanView: *view, Warnings: notes[i].warnings,
 			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job, c.s.date())})
-		c.describePlan(snap, &out.Jobs[i], cmd.Jobs[i].Job, cmd.Jobs[i].Submission)
+		c.describePlan(snap, &out.Jobs[i], cmd.Jobs[i])
 	}
 	return out, nil
 }

@@ -6,7 +6,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 func submissionHandlers() handlers {
@@ -38,6 +40,27 @@ func readSubmission(c *call, snap *state.Snapshot) (*api.JobSubmission, error) {
 			"no job file is stored with version %d of job %s", version, j.ID)
 	}
 	return &api.JobSubmission{Version: version, Submission: *text}, nil
+}
+
+// releaseOf returns the record to store with a submitted job, or nil if the job needs none or the cluster's level has
+// none. file may be one that is too large to store.
+func releaseOf(
+	snap *state.Snapshot, job *state.Job, file *state.Submission, given *state.Release,
+) (*state.Release, error) {
+	if file != nil && file.Source == "" {
+		file = nil
+	}
+	isBare := file == nil && given == nil && snap.Job(job.Namespace, job.ID) == nil
+	if isBare || snap.Level() < feature.ReleaseRecords {
+		return nil, nil
+	}
+
+	r := origin.Record(snap, job, file, given)
+	if problem := r.Check(); problem != "" {
+		return nil, api.NewError(api.CodeInvalid, "correct or omit it", "the Release of job %q is invalid: %s", job.ID,
+			problem)
+	}
+	return &r, nil
 }
 
 // storableSubmission returns the job file to store with a job, or a warning if it cannot be stored. A problem with the

@@ -116,7 +116,8 @@ func jobListItem(snap *state.Snapshot, j *state.Job, standing state.Standing) ap
 func jobView(snap *state.Snapshot, j *state.Job, date time.Time) *api.JobView {
 	return &api.JobView{Job: snap.DatedJob(j), Status: snap.JobStatus(j), StatusDescription: statusDescription(j),
 		JobSummary: summaryWithCondition(snap, j), NextRuns: nextRuns(j, date),
-		HasSubmission: snap.Submission(j.Namespace, j.ID, j.Version) != nil, NewerImages: images.Newer(snap, j)}
+		HasSubmission: snap.Submission(j.Namespace, j.ID, j.Version) != nil, NewerImages: images.Newer(snap, j),
+		Release: new(snap.Release(j))}
 }
 
 func allocListItem(snap *state.Snapshot, a *state.Alloc) api.AllocListItem {

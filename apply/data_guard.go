@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
 )
@@ -17,6 +18,8 @@ type Change struct {
 	Job    *state.Job
 	Stops  []state.JobAt // the jobs that the same request stops
 	Scales bool          // only a count was set, and no file was submitted
+
+	Release *state.Release // nil if the version inherits its record
 }
 
 // CheckKeepsData returns why a change is refused, or nil.
@@ -63,13 +66,17 @@ type checker struct {
 	Change
 	snap *state.Snapshot
 	old  *state.Job // nil for a new job
+
+	// Whether the Compose converter has chosen the settings of the changed job, and of the stored one.
+	isCompose, wasCompose bool
 }
 
 func newChecker(snap *state.Snapshot, change Change) checker {
 	c := checker{Change: change, snap: snap}
 	if old := snap.Job(c.Job.Namespace, c.Job.ID); old != nil && !old.Purge {
-		c.old = old
+		c.old, c.wasCompose = old, snap.Release(old).IsCompose()
 	}
+	c.isCompose = origin.Record(snap, c.Job, nil, c.Release).IsCompose()
 	return c
 }
 
@@ -97,11 +104,6 @@ func (c checker) oldGroup(name string) *state.TaskGroup {
 // replaces reports whether the change gives a stored group other tasks or checks, for which it gets canaries.
 func (c checker) replaces(group string) bool {
 	return !state.SameWork(c.old, c.Job, group) || !state.SameWatch(c.old, c.Job, group)
-}
-
-// followsDocker reports whether a group was converted from a Compose file.
-func followsDocker(g *state.TaskGroup) bool {
-	return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return t.Config["docker_defaults"] == true })
 }
 
 // canaryWithoutDisk refuses an update whose canaries would take over with an empty sticky disk.
@@ -157,9 +159,8 @@ func (c checker) hasStickyData(g *state.TaskGroup) bool {
 // otherProjectsVolume refuses a Compose project that would begin to mount a volume as its own, although another job has
 // created it. A copy of a project whose volume has a name would otherwise write to the original's data.
 func (c checker) otherProjectsVolume(r state.VolumeRequest) *api.Error {
-	isProject := slices.ContainsFunc(c.Job.TaskGroups, func(g state.TaskGroup) bool { return followsDocker(&g) })
 	isSame := func(other state.VolumeRequest) bool { return other.Source == r.Source }
-	if !r.Create || !isProject || (c.old != nil && hasRequest(c.old, isSame)) {
+	if !r.Create || !c.isCompose || (c.old != nil && hasRequest(c.old, isSame)) {
 		return nil
 	}
 

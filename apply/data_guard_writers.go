@@ -18,12 +18,12 @@ func (c checker) secondWriter(g *state.TaskGroup, label string) *api.Error {
 	v := c.snap.Volume(key)
 
 	hasAccessMode := v != nil && (v.Remote() || len(v.AccessModes) == 1)
-	if c.Job.Type != state.JobTypeService || hasAccessMode || !writesWithoutMode(g, label) {
+	if c.Job.Type != state.JobTypeService || hasAccessMode || !writesWithoutMode(g, label, c.isCompose) {
 		return nil
 	}
 
 	// What the stored version does already is not a change.
-	if old != nil && (old.Volumes[label].Source != r.Source || !writesWithoutMode(old, label)) {
+	if old != nil && (old.Volumes[label].Source != r.Source || !writesWithoutMode(old, label, c.wasCompose)) {
 		old = nil
 	}
 
@@ -42,7 +42,7 @@ func (c checker) secondWriter(g *state.TaskGroup, label string) *api.Error {
 // composeShares reports whether a Compose service, which has no key for an access mode, may share a volume. It says so
 // with start-first, or with replicas in its file unless the volume has had a single writer.
 func (c checker) composeShares(g *state.TaskGroup, key string) bool {
-	return followsDocker(g) && (startsFirst(g) || (!c.Scales && !c.hadOneWriter(g, key)))
+	return c.isCompose && (startsFirst(g) || (!c.Scales && !c.hadOneWriter(g, key)))
 }
 
 // replicatedWriter refuses a writer's second allocation. old is the stored group if it is a writer too, or nil.
@@ -52,7 +52,7 @@ func (c checker) replicatedWriter(old, g *state.TaskGroup, label string) *api.Er
 	}
 
 	hint := "set per_alloc = true to give each its own volume, or " + shareMode + " if they can share it"
-	if followsDocker(g) {
+	if c.isCompose {
 		hint = "mount it with :ro; or, if they can share its files, as with uploads, set " +
 			"deploy.update_config.order to start-first, together with deploy.replicas"
 	}
@@ -133,13 +133,13 @@ func (c checker) onDistinctHosts(g *state.TaskGroup) bool {
 }
 
 // writesWithoutMode reports whether a group writes to a volume, and nothing in its job limits or permits other writers.
-func writesWithoutMode(g *state.TaskGroup, label string) bool {
+func writesWithoutMode(g *state.TaskGroup, label string, isCompose bool) bool {
 	if !g.WritesData(label) {
 		return false
 	}
 
 	// The converter sets both for a Compose volume with replicas, so neither is the user's decision.
-	if g.Singleton && followsDocker(g) {
+	if g.Singleton && isCompose {
 		return true
 	}
 	return g.Volumes[label].AccessMode == "" && !g.Singleton

@@ -244,7 +244,7 @@ func TestPackedFieldNumbersAreStable(t *testing.T) {
 	}
 }
 
-const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped Restore
+const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped Restore Release
 Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults Origin PodVariables PolicyChanged AdoptedPods OneOff Hold ImagePlatforms ScheduleOf TriedImages FailFastRequested
 Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
@@ -335,7 +335,10 @@ RestoredSnapshot: Volume PoolID Name ID Time FromNode RestoredIn KeptID KeptTime
 RevertedJob: Namespace ID UndoneFrom Removed Migrated Prepare KeepGroups
 Preparation: ID Namespace JobID JobVersion TaskGroup Index NodeID Replaces Status CreateIndex ModifyIndex
 PreparationStatus: Ready Error Failed Download
-PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat`
+PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat
+Release: Origin Commit Dirty Builds Extended Notes OptionalEnvFiles Project DefaultName Seeds Files
+Build: Digest Commit Dirty Project
+Project: Root Remote Subdir Path Dockerfile`
 
 func BenchmarkPack(b *testing.B) {
 	c := RegisterJob{RequestID: "r-1", Job: testJob("job-1", 1)}

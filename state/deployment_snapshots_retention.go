@@ -131,6 +131,9 @@ func (t *tx) trimStack(k *Stack) (kept, dropped []StackVersion) {
 			extra[w.position] = true
 		}
 	}
+	for _, i := range t.protectedVersions(k) {
+		extra[i] = true
+	}
 	for i, v := range k.Versions {
 		if i < maxStackVersions || extra[i] {
 			kept = append(kept, v)

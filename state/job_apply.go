@@ -25,6 +25,8 @@ type RegisterJob struct {
 	Stopped bool `json:",omitempty"`
 	// Restore makes the version wait until the data of an earlier one has been restored. From level 7 on.
 	Restore *SnapshotRestore `json:",omitempty"`
+	// Release is the version's record. Without one, a new version inherits it. From level 8 on.
+	Release *Release `json:",omitempty"`
 }
 
 func (c RegisterJob) info() commandInfo {
@@ -43,6 +45,7 @@ func (c RegisterJob) info() commandInfo {
 			needs(6, c.Job.needsLevel6()),
 			needs(feature.ImagePlatforms, c.Job.hasPlatforms()),
 			needs(feature.IngressOptions, c.Job.hasIngressOptions()),
+			needsRelease(c.Release),
 		)
 		s.object = "job " + c.Job.Namespace + "/" + c.Job.ID
 	}
@@ -204,6 +207,7 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 		t.syncSchedules(res.Namespace, res.JobID)
 	}
 	t.putSubmission(res, c.Submission)
+	t.putRelease(res, c.Release)
 	return c.restoreData(t, res)
 }
 
@@ -255,6 +259,7 @@ func (t *tx) registerStopped(old, spec *Job) RegisterJobResult {
 	versionRows(t.next).put(t, &j)
 	t.registerServices(&j)
 	t.claimDefaultVolumes(&j)
+	t.inheritRelease(old, spec, &j)
 	t.pruneVersions(j.Namespace, j.ID)
 	return registerResult(&j, true)
 }
@@ -329,6 +334,12 @@ func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) Regist
 	t.claimDefaultVolumes(&j)
 	if old != nil && !old.Stop && !scales {
 		t.updateInPlace(&j)
+	}
+	t.inheritRelease(old, spec, &j)
+	if scales {
+		t.recordScaling(old, &j)
+	} else {
+		t.noteVersion(&j, why != "")
 	}
 	t.pruneVersions(j.Namespace, j.ID)
 	return registerResult(&j, true)

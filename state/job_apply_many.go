@@ -33,6 +33,7 @@ type AppliedJob struct {
 	JobModifyIndex uint64 // expected index, or 0 if the job must not exist
 	// Submission is the job's source text.
 	Submission *Submission `json:",omitempty"`
+	Release    *Release    `json:",omitempty"` // as in RegisterJob
 }
 
 // JobAt identifies a job and its expected JobModifyIndex.
@@ -56,6 +57,7 @@ func (c ApplyJobs) info() commandInfo {
 		level = max(level, needs(feature.DefaultSnapshots, a.Job.needsDefaultSnapshots()))
 		level = max(level, needs(feature.NewerImages, a.Job.usesImagePolicy()))
 		level = max(level, needs(feature.IngressOptions, a.Job.hasIngressOptions()))
+		level = max(level, needsRelease(a.Release))
 	}
 	info := commandInfo{
 		kind: "ApplyJobs", level: level, at: c.Time, request: c.RequestID,
@@ -128,7 +130,7 @@ func (s *ApplySize) Add(j *Job) error {
 
 func (c ApplyJobs) validate() error {
 	for _, a := range c.Jobs {
-		if err := (RegisterJob{Job: a.Job}).validate(); err != nil {
+		if err := (RegisterJob{Job: a.Job, Release: a.Release}).validate(); err != nil {
 			return err
 		}
 		// Each job must fit into a snapshot record, and into a RegisterJob command.
@@ -202,7 +204,7 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 		return nil, err
 	}
 	if c.Stack != "" {
-		if err := t.versionStack(c.Namespace, c.Stack, truncate(c.Reason, maxTextBytes)); err != nil {
+		if err := t.versionStack(c.Namespace, c.Stack, truncate(c.Reason, maxTextBytes), c.commit(t.next)); err != nil {
 			return nil, err
 		}
 	}
@@ -288,7 +290,7 @@ func (t *tx) registerIn(stack string, a AppliedJob) error {
 		return fmt.Errorf("register job %q: the job belongs to stack %q; rename it, or stop it first: %w",
 			old.ID, old.Stack, ErrConflict)
 	}
-	if _, err := (RegisterJob{Job: spec, Submission: a.Submission}).apply(t); err != nil {
+	if _, err := (RegisterJob{Job: spec, Submission: a.Submission, Release: a.Release}).apply(t); err != nil {
 		return err
 	}
 	t.updateOrigin(spec)
@@ -302,14 +304,8 @@ const maxListedChanges = 10
 // checkIndexes returns an error that lists what has changed since the caller read the jobs and the stack.
 func (c ApplyJobs) checkIndexes(s *Snapshot) error {
 	var changes []string
-	if c.Stack != "" {
-		var at uint64
-		if k := s.Stack(c.Namespace, c.Stack); k != nil {
-			at = k.ModifyIndex
-		}
-		if at != c.StackModifyIndex {
-			changes = append(changes, fmt.Sprintf("stack %q was updated", c.Stack))
-		}
+	if c.Stack != "" && !s.Stack(c.Namespace, c.Stack).isCurrentAt(c.StackModifyIndex) {
+		changes = append(changes, fmt.Sprintf("stack %q was updated", c.Stack))
 	}
 	visit := func(k JobKey, seen uint64) {
 		if change := s.changeSince(k, seen); change != "" {
@@ -426,7 +422,8 @@ func (c RevertStack) apply(t *tx) (any, error) {
 	if err := t.startSnapshotRestore(c.Restore, reason); err != nil {
 		return nil, fmt.Errorf("revert stack %q: %w", name, err)
 	}
-	if err := t.versionStack(c.Namespace, c.Name, fmt.Sprintf("reverted to version %d", c.Version)); err != nil {
+	err := t.versionStack(c.Namespace, c.Name, fmt.Sprintf("reverted to version %d", c.Version), target.Commit)
+	if err != nil {
 		return nil, err
 	}
 	if c.Restore != nil {

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/state/feature"
 )
 
 const (
@@ -22,16 +24,24 @@ type Stack struct {
 	Versions    []StackVersion // newest first
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// ApplyIndex is the index of the last apply or revert, if changes of single jobs have followed. From level 8 on.
+	ApplyIndex uint64 `json:",omitempty"`
 }
 
-// StackVersion records the jobs of a stack, and their versions, after an apply.
+// StackVersion records the jobs of a stack, and their versions, after an apply or a revert. From level 8 on, every
+// other new version of one of its jobs creates one too, unless it only scales the job.
 type StackVersion struct {
-	Version uint64     // starts at 0
+	Version uint64     // starts at 0, and may skip numbers
 	Time    int64      // cluster time of the apply, nanoseconds since the Unix epoch
 	Reason  string     `json:",omitempty"` // why the version was created, unless by a plain apply
 	Jobs    []StackJob // jobs that were not stopped, sorted by ID
 
-	Commit string `json:",omitempty"` // that the stack's Git source applied; from level 7 on
+	// Commit is the one that the stack's Git source applied, from level 7 on. From level 8 on, other stacks have the
+	// Release.Revision of their files.
+	Commit string `json:",omitempty"`
+	// Derived marks an automatic rollback or new values of variables. From level 8 on.
+	Derived bool `json:",omitempty"`
 }
 
 // StackJob is a job of a StackVersion.
@@ -102,13 +112,21 @@ func (s *Stack) Version(version uint64) *StackVersion {
 	return nil
 }
 
+// Has reports whether the stack's version has a version of a job.
+func (v StackVersion) Has(member StackJob) bool {
+	at, found := findMember(v.Jobs, member.ID)
+	return found && v.Jobs[at] == member
+}
+
+// findMember returns the position of a job among those of a stack version, or where it belongs.
+func findMember(jobs []StackJob, id string) (at int, found bool) {
+	return slices.BinarySearchFunc(jobs, id, func(j StackJob, id string) int { return strings.Compare(j.ID, id) })
+}
+
 // versionsInStacks returns the versions of a job that a stack can be reverted to, or that its source has applied.
 func (s *Snapshot) versionsInStacks(namespace, id string) (versions []uint64) {
 	visit := func(v StackVersion) {
-		at, has := slices.BinarySearchFunc(v.Jobs, id, func(j StackJob, id string) int {
-			return strings.Compare(j.ID, id)
-		})
-		if has {
+		if at, has := findMember(v.Jobs, id); has {
 			versions = append(versions, v.Jobs[at].Version)
 		}
 	}
@@ -137,11 +155,14 @@ func (t *tx) joinStack(namespace, id, stack string) {
 
 // versionStack records a new stack version if the stack's jobs have changed. The reason is stored, so its wording must
 // not change.
-func (t *tx) versionStack(namespace, name, reason string) error {
+func (t *tx) versionStack(namespace, name, reason, commit string) error {
 	current := StackVersion{Time: t.now, Reason: reason}
+	if t.next.Level() >= feature.ReleaseRecords {
+		current.Commit = commit
+	}
 	for j := range t.next.JobsOfStack(namespace, name) {
 		if !j.Stop && j.ScheduleOf == "" { // a scheduled group is part of its job's version
-			current.Jobs = append(current.Jobs, StackJob{j.ID, j.Version})
+			current.Jobs = append(current.Jobs, t.next.StackMember(j))
 		}
 	}
 	if len(current.Jobs) > maxApplied {
@@ -153,14 +174,22 @@ func (t *tx) versionStack(namespace, name, reason string) error {
 		if k = *old; t.sameMembers(namespace, k.Versions[0].Jobs, current.Jobs) {
 			return nil
 		}
-		current.Version = k.Versions[0].Version + 1
 	}
-	k.Versions = append([]StackVersion{current}, k.Versions...)
-	var dropped []StackVersion
-	k.Versions, dropped = t.trimStack(&k)
-	tableOf[Stack](t.next).put(t, &k)
-	t.releaseVersions(namespace, dropped)
+
+	k.ApplyIndex = 0
+	t.pushStackVersion(&k, current)
 	return nil
+}
+
+// pushStackVersion numbers a version, and stores a copy of a stack's row with it.
+func (t *tx) pushStackVersion(k *Stack, v StackVersion) {
+	v.Version = t.nextNumber(k, v.Jobs)
+	k.Versions = append([]StackVersion{v}, k.Versions...)
+
+	var dropped []StackVersion
+	k.Versions, dropped = t.trimStack(k)
+	tableOf[Stack](t.next).put(t, k)
+	t.releaseVersions(k.Namespace, dropped)
 }
 
 // leaveStack deletes the stack of a removed job, unless the stack has other jobs.

@@ -20,7 +20,8 @@ type Submission struct {
 	VariableFlags map[string]string `json:",omitempty"` // variables set individually
 }
 
-// VersionSubmission is the source of one job version, and is deleted with that version. From level 3 on.
+// VersionSubmission is the source and the record of one job version, and is deleted with that version. It may lack
+// either of them. From level 3 on.
 type VersionSubmission struct {
 	Namespace string
 	JobID     string
@@ -28,6 +29,10 @@ type VersionSubmission struct {
 	Submission
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	Release *Release `json:",omitempty"` // from level 8 on
+	// Scales is the version of a job in a stack of which this one changes only the counts. From level 8 on.
+	Scales *uint64 `json:",omitempty"`
 }
 
 func submissionTable() tableSpec[VersionSubmission] {
@@ -42,7 +47,7 @@ func submissionTable() tableSpec[VersionSubmission] {
 // Submission returns the source of a job version, or nil if none is stored.
 func (s *Snapshot) Submission(namespace, id string, version uint64) *Submission {
 	row := tableOf[VersionSubmission](s).get(versionKey(namespace, id, version))
-	if row == nil {
+	if row == nil || row.Source == "" {
 		return nil
 	}
 	return &row.Submission
@@ -72,16 +77,24 @@ func (t *tx) putSubmission(result RegisterJobResult, text *Submission) {
 	if text == nil || text.Check() != "" {
 		return
 	}
+	t.editSubmission(result.Namespace, result.JobID, result.Version, func(row *VersionSubmission) {
+		row.Submission = *text
+	})
+}
+
+// editSubmission creates or changes the row of a version.
+func (t *tx) editSubmission(namespace, id string, version uint64, edit func(*VersionSubmission)) {
 	table := tableOf[VersionSubmission](t.next)
-	row := VersionSubmission{Namespace: result.Namespace, JobID: result.JobID, Version: result.Version,
-		Submission: *text}
-	if old := table.get(table.key(&row)); old != nil {
-		row.CreateIndex = old.CreateIndex
-		if sameJSON(&old.Submission, text) {
-			return
-		}
+	row := VersionSubmission{Namespace: namespace, JobID: id, Version: version}
+	old := table.get(table.key(&row))
+	if old != nil {
+		row = *old
 	}
-	table.put(t, &row)
+
+	edit(&row)
+	if old == nil || !sameJSON(old, &row) {
+		table.put(t, &row)
+	}
 }
 
 // removeSubmission deletes the source of a pruned version.

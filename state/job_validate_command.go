@@ -25,6 +25,11 @@ func (c RegisterJob) validate() error {
 			"the file with `drover job run`: %w", truncate(c.Job.ID, maxNameBytes), ErrInvalid)
 	}
 
+	if c.Release != nil && c.Release.Check() != "" {
+		return fmt.Errorf("register job %q: Release: %s: %w", truncate(c.Job.ID, maxNameBytes), c.Release.Check(),
+			ErrInvalid)
+	}
+
 	var stored *Job
 	if c.Scales { // the proposer has compared it with the stored job
 		stored = c.Job

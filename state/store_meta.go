@@ -257,6 +257,9 @@ func (t *tx) migrate(before, level int) {
 		}
 		t.confineStoredJobs()
 	}
+	if before < 8 && level >= 8 {
+		t.adoptReleases()
+	}
 }
 
 func (c AllowEvictions) apply(t *tx) (any, error) {

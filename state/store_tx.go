@@ -24,6 +24,7 @@ type tx struct {
 	reverting    bool        // that job is a copy of an earlier version
 
 	hookNamespaces map[string]bool // see reviewHolds
+	newVersions    []newJobVersion // see recordNewVersions
 
 	// Results that all jobs of an entry share, so that its cost is linear in their number.
 	acyclic map[groupRef]bool // see dependencyCycle; may be nil
@@ -53,6 +54,7 @@ func (t *tx) run(cmd Command) (any, error) {
 	t.storeResult(&info, result)
 	t.releaseHolds()
 	t.finishRenames()
+	t.recordNewVersions()
 	t.updateChangedNames()
 	t.updateAllocClaims()
 	t.finishPurges()

@@ -30,6 +30,10 @@ type Release struct {
 	RolledBack   bool                    `json:",omitempty"` // automatically, after it had failed
 	HasSnapshots bool                    `json:",omitempty"` // later versions have taken snapshots of its data
 	Changes      []ReleaseChange         `json:",omitempty"` // from the previous release
+
+	Live bool `json:",omitempty"` // it runs; an older one stays live until its successor has replaced it
+	// Scalings has the versions of a stack's only job that have changed nothing but the counts of this release.
+	Scalings []uint64 `json:",omitempty"`
 }
 
 // ReleaseChange is the change of one job.

@@ -11,14 +11,6 @@ import (
 // Header starts every generated job file.
 const Header = "// Written by `drover deploy`, which keeps your edits once you have run this file.\n"
 
-// LooksGenerated reports whether a group has the names and the restart policy of a generated job file. It stands in for
-// Header once a job's file is no longer stored.
-func LooksGenerated(j *state.Job, g *state.TaskGroup) bool {
-	r := g.RestartPolicy
-	return g.Name == j.ID && g.Task(j.ID) != nil &&
-		r.Attempts == 3 && r.Delay == 2*time.Second && r.Interval == time.Minute && r.Mode == state.RestartModeDelay
-}
-
 // TLSManual is the value of JobSettings.TLS for the certificates in the agents' configuration.
 const TLSManual = "manual"
 

@@ -21,7 +21,7 @@ func (r *Reader) View(a *Application, item appview.ApplicationListItem) *appview
 	uses := map[string]int{}
 	for _, j := range a.jobs {
 		for i := range j.TaskGroups {
-			uses[shortName(j, &j.TaskGroups[i])]++
+			uses[r.shortName(j, &j.TaskGroups[i])]++
 		}
 	}
 
@@ -41,8 +41,8 @@ func (r *Reader) View(a *Application, item appview.ApplicationListItem) *appview
 }
 
 // shortName returns the name that users know a group by. The only group of a job file often has a generic one.
-func shortName(j *state.Job, g *state.TaskGroup) string {
-	if len(j.TaskGroups) == 1 && g.Tasks[0].Config["docker_defaults"] == nil { // which Compose services set
+func (r *Reader) shortName(j *state.Job, g *state.TaskGroup) string {
+	if len(j.TaskGroups) == 1 && !r.Snap.Release(j).IsCompose() {
 		return j.ID
 	}
 	return g.Name
@@ -54,7 +54,7 @@ func (r *Reader) addGroups(v *appview.ApplicationView, j *state.Job, uses map[st
 	newer := images.Newer(r.Snap, j)
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
-		name := shortName(j, g)
+		name := r.shortName(j, g)
 		if g.Schedule == nil && uses[name] > 1 {
 			name = j.ID + "/" + g.Name
 		}

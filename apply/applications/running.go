@@ -45,9 +45,9 @@ func (r *Reader) runningGroup(j *state.Job, g *state.TaskGroup) *state.TaskGroup
 	return g
 }
 
-// released returns the newest version of a stack that a job's version stands for, and the job as that has it. Scaling,
-// starting and automatic rollbacks create versions of only the job. A job that was changed outside the stack is
-// returned as it is, with the stack's version that preceded the change.
+// released returns the newest version of a stack that a job's version stands for, and the job as that has it. Scaling
+// creates a version of only the job, as does any change outside the stack below level 8. A job that was changed in that
+// way is returned as it is, with the stack's version that preceded the change.
 func (r *Reader) released(k *state.Stack, j *state.Job) (release uint64, member *state.Job) {
 	var preceding []uint64
 	for _, v := range k.Versions {
@@ -57,7 +57,7 @@ func (r *Reader) released(k *state.Stack, j *state.Job) (release uint64, member 
 		}
 
 		member = r.Snap.JobVersion(j.Namespace, j.ID, v.Jobs[i].Version)
-		if member != nil && (member.Version == j.Version || withoutCounts(member).SpecEqual(withoutCounts(j))) {
+		if member != nil && (v.Jobs[i] == r.Snap.StackMember(j) || withoutCounts(member).SpecEqual(withoutCounts(j))) {
 			return v.Version, member
 		}
 		preceding = append(preceding, v.Version)
@@ -72,6 +72,14 @@ func withoutCounts(j *state.Job) *state.Job {
 		bare.TaskGroups[i].Count = 0
 	}
 	return &bare
+}
+
+// RunningRelease returns the version of a stack that its jobs run, which is the oldest if they differ. If k is nil, it
+// returns that of the only job.
+func RunningRelease(snap *state.Snapshot, k *state.Stack, jobs []*state.Job) uint64 {
+	a := &Application{stack: k, jobs: jobs}
+	(&Reader{Snap: snap}).addRelease(a)
+	return *a.Release
 }
 
 // addRelease sets the release that an application runs. If its jobs run different ones, that is the oldest.

@@ -7,10 +7,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/appview"
-	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apply/git/stacksource"
 	"github.com/drover-io/drover/images"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status"
 )
@@ -95,16 +93,6 @@ func (r *Reader) Item(a *Application, mayReadJobs bool) appview.ApplicationListI
 	return item
 }
 
-// file returns the newest stored file of a job, or nil. Versions that the cluster has created may have none.
-func (r *Reader) file(j *state.Job) *state.Submission {
-	for _, v := range r.Snap.JobVersions(j.Namespace, j.ID) {
-		if file := r.Snap.Submission(j.Namespace, j.ID, v.Version); file != nil && v.CreateIndex == j.CreateIndex {
-			return file
-		}
-	}
-	return nil
-}
-
 // origin returns the origin of the first job that was not written by hand.
 func (r *Reader) origin(a *Application) appview.ApplicationOrigin {
 	if a.source != nil {
@@ -112,14 +100,12 @@ func (r *Reader) origin(a *Application) appview.ApplicationOrigin {
 	}
 
 	for _, j := range a.jobs {
-		file := cmp.Or(r.file(j), &state.Submission{})
-		header, _, _ := strings.Cut(file.Source, "\n")
-		switch {
-		case j.Origin != nil, origin.IsConversion(j, file, nil):
+		switch r.Snap.Release(j).Origin {
+		case state.FromManifests:
 			return appview.FromKubernetes
-		case strings.HasPrefix(header, "# Converted from ") && strings.HasSuffix(header, " by `drover apply`."):
+		case state.FromCompose:
 			return appview.FromCompose
-		case strings.HasPrefix(file.Source, deploy.Header):
+		case state.FromDeploy:
 			return appview.FromDeploy
 		}
 	}
@@ -127,7 +113,7 @@ func (r *Reader) origin(a *Application) appview.ApplicationOrigin {
 }
 
 // commit returns the commit of the source that specifies the running jobs, or else those from which their images were
-// built. It returns "" if that is unknown.
+// built, or else that of the applied files. It returns "" if that is unknown.
 func (r *Reader) commit(a *Application) string {
 	if a.source != nil {
 		return stacksource.Short(stacksource.RunningCommit(r.Snap, a.source, a.running))
@@ -143,17 +129,20 @@ func (r *Reader) commit(a *Application) string {
 			}
 		}
 	}
+	if len(commits) == 0 && a.stack != nil && a.Release != nil {
+		return a.stack.Version(*a.Release).Commit
+	}
 	return strings.Join(commits, ", ")
 }
 
-// builtFrom returns the commit that a version's file, or an earlier one, records for the digest of a task's image.
+// builtFrom returns the commit that a version, or an earlier one, records for the digest of a task's image.
 func (r *Reader) builtFrom(j *state.Job, t *state.Task) string {
 	image, _ := t.TaskImage()
 	for _, v := range r.Snap.JobVersions(j.Namespace, j.ID) {
 		if v.Version > j.Version {
 			continue
 		}
-		if build, found := origin.FindBuild(r.Snap.Submission(j.Namespace, j.ID, v.Version), image); found {
+		if build, found := r.Snap.Release(v).Build(image); found {
 			return build.Revision()
 		}
 	}

@@ -9,28 +9,27 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api/deploy"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
 // present is the value of a block in a state.DiffLine.
 const present = "present"
 
-// Version is a version of a job. Source is its job file, or nil.
+// Version is a version of a job with its record.
 type Version struct {
-	Job    *state.Job
-	Source *state.Submission
+	Job     *state.Job
+	Release state.Release
 }
 
-// Commits returns the Git commits from which the version's images were built, or "".
+// Commits returns the Git commits from which the version's images were built, or else that of its files, or "".
 func (v Version) Commits() string {
 	var commits []string
-	for _, r := range origin.Builds(v.Source) {
+	for _, r := range v.Release.Builds {
 		if commit := r.Revision(); commit != "" && !slices.Contains(commits, commit) {
 			commits = append(commits, commit)
 		}
 	}
-	return strings.Join(commits, ", ")
+	return cmp.Or(strings.Join(commits, ", "), v.Release.Revision())
 }
 
 // term gives a name to the fields whose paths match, below their group or task.
@@ -163,8 +162,8 @@ func isRepeated(path string, d state.DiffLine, lines map[string]state.DiffLine) 
 }
 
 func describeCommits(before, after Version, image state.DiffLine) string {
-	old, _ := origin.FindBuild(before.Source, image.Old)
-	updated, _ := origin.FindBuild(after.Source, image.New)
+	old, _ := before.Release.Build(image.Old)
+	updated, _ := after.Release.Build(image.New)
 	switch from, to := old.Revision(), updated.Revision(); {
 	case to == "":
 		return ""

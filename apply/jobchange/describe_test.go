@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/jobfile"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,12 +16,9 @@ func TestImageNamesCommits(t *testing.T) {
 	version := func(digit string) Version {
 		digest := "sha256:" + strings.Repeat(digit, 64)
 		task := state.Task{Name: "t", Config: map[string]any{"image": "shop:1@" + digest}}
-		v := Version{
-			Job:    &state.Job{TaskGroups: []state.TaskGroup{{Name: "g", Tasks: []state.Task{task}}}},
-			Source: &state.Submission{Format: state.FormatHCL},
-		}
-		record := origin.Build{Digest: state.ShortDigest(digest), Commit: strings.Repeat(digit, 40)}
-		origin.WriteBuilds(v.Source, v.Job, []origin.Build{record})
+		v := Version{Job: &state.Job{TaskGroups: []state.TaskGroup{{Name: "g", Tasks: []state.Task{task}}}}}
+		record := state.Build{Digest: state.ShortDigest(digest), Commit: strings.Repeat(digit, 40)}
+		v.Release.Builds = []state.Build{record}
 		return v
 	}
 
@@ -82,15 +78,17 @@ func TestDescribe(t *testing.T) {
 
 func TestFlagsOfDeploy(t *testing.T) {
 	parse := jobspecs.SubmissionParser(nil)
+	files := map[*state.Job]*state.Submission{}
 	generate := func(from Version, s deploy.JobSettings) Version {
 		t.Helper()
-		req := deploy.JobGenerateRequest{Name: "s", Job: from.Job, Submission: from.Source, Settings: s,
+		req := deploy.JobGenerateRequest{Name: "s", Job: from.Job, Submission: files[from.Job], Settings: s,
 			Level: state.MaxLevel}
 		out, err := jobfile.Generate(req, parse)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return Version{out.Job, out.Submission}
+		files[out.Job] = out.Submission
+		return Version{Job: out.Job}
 	}
 	describe := func(a, b Version) string {
 		var all []string

@@ -68,6 +68,9 @@ type Result struct {
 	Agent []byte // agent configuration that the job requires, if any
 	Fills []Fill
 
+	// Extended is set if a service has the key x-drover.
+	Extended bool
+
 	// Builds lists the images that the caller has to build. Only Input.Apply produces them.
 	Builds []Build
 
@@ -174,6 +177,7 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices,
 		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik, traefikGaps: c.traefikGaps,
 		unsetLabels: c.unsetLabels(), OptionalEnvFiles: c.optionalEnvFiles(), Undecrypted: undecrypted,
+		Extended: c.isRelease(),
 	}
 	if !in.Apply {
 		r.Vars = v.secrets

@@ -174,7 +174,7 @@ func (e *editor) refuse(format string, args ...any) error {
 
 // selectTask finds the task that the settings name, or else the generated task or the job's only main task.
 func (e *editor) selectTask(source *state.Submission) error {
-	generated := source != nil && strings.HasPrefix(source.Source, deploy.Header)
+	generated := source != nil && state.InferRelease(e.job, source, state.Release{}).Origin == state.FromDeploy
 	own := e.job.Group(e.job.ID)
 	if generated && e.Group+e.Task == "" && own != nil && own.Task(e.job.ID) != nil {
 		e.Group, e.Task = e.job.ID, e.job.ID

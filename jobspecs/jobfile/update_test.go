@@ -126,10 +126,10 @@ func TestRetryKeepsTheSnapshot(t *testing.T) {
 }
 
 func TestGeneratedJobIsRecognizedWithoutItsFile(t *testing.T) {
-	if j := shop(t).Job; !deploy.LooksGenerated(j, &j.TaskGroups[0]) {
-		t.Error("LooksGenerated does not match the skeleton")
+	if got := state.InferRelease(shop(t).Job, nil, state.Release{}).Origin; got != state.FromDeploy {
+		t.Errorf("the skeleton has the origin %q", got)
 	}
-	if j := written(t, handwritten).Job; deploy.LooksGenerated(j, &j.TaskGroups[0]) {
-		t.Error("LooksGenerated matches a user's job")
+	if got := state.InferRelease(written(t, handwritten).Job, nil, state.Release{}).Origin; got != state.FromJobFile {
+		t.Errorf("a user's job has the origin %q", got)
 	}
 }

@@ -2,15 +2,11 @@ package origin
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/state"
 )
-
-// conversionHeader matches the start of a job file as the converter writes it.
-var conversionHeader = regexp.MustCompile(`^# Converted from [A-Z][A-Za-z]+/.*\n(#.*\n|\n)*job "`)
 
 // IsConversion reports whether a job appears to come from the converter. source and stored may be nil.
 func IsConversion(j *state.Job, source *state.Submission, stored *state.Job) bool {
@@ -18,7 +14,7 @@ func IsConversion(j *state.Job, source *state.Submission, stored *state.Job) boo
 		return false
 	}
 	if source != nil {
-		return source.Variables == "" && len(source.VariableFlags) == 0 && conversionHeader.MatchString(source.Source)
+		return state.IsManifestFile(j, source)
 	}
 	return j.TaskGroups[0].Pod != nil || stored != nil && stored.Origin != nil
 }

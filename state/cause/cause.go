@@ -135,4 +135,7 @@ const (
 	UnsetVariable Code = "unset_variable"
 	NotEmpty      Code = "not_empty"
 	Importing     Code = "importing" // another import into the volume is in progress
+	OtherProject  Code = "other_project"
+	OutsideStack  Code = "outside_stack"
+	MountSwitched Code = "mount_switched"
 )

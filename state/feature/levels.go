@@ -136,6 +136,7 @@ const (
 	Healing           = 8 // a release that crashes before it has acknowledged a write is undone with its data
 	KeptImageVolumes  = 8 // an image's VOLUME in a service with one replica is a volume
 	OlderVersionMoves = 8 // a group with max_parallel = 0 is moved and healed with the version that it runs
+	ReleaseRecords    = 8 // job versions have a state.Release, and each one in a stack is a version of the stack
 	Restarts          = 8 // the leader carries out restarts of jobs and rebalancings
 	TimeoutFailures   = 8 // an allocation that exceeds max_run_duration has failed
 	UndoDelete        = 8 // a deleted volume can be adopted again for a week

@@ -39,14 +39,6 @@ func WaitsForChecks(j *state.Job, g *state.TaskGroup) bool {
 	return g != nil && !state.RunsToEnd(j.Type) && len(g.Checks()) > 0
 }
 
-// IsRelease reports whether a job has settings that a Compose project gets only with x-drover.
-func IsRelease(j *state.Job) bool {
-	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
-		staysOrHasData := g.Update.NoFallback || g.KeepsData()
-		return g.Schedule != nil || g.Update.FallBackTogether || (g.Update.FailFast && staysOrHasData)
-	})
-}
-
 // FollowsOthers reports whether a group starts after other groups of its job.
 func FollowsOthers(g state.TaskGroup) bool {
 	return slices.ContainsFunc(g.DependsOn, func(d state.Dependency) bool { return d.Ordered })

@@ -3,9 +3,7 @@ package snaprestore
 import (
 	"cmp"
 	"slices"
-	"strings"
 
-	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/imagevolume"
 )
@@ -135,18 +133,8 @@ func successorOf(j *state.Job, g *state.TaskGroup) *state.TaskGroup {
 // OrdersRevert reports whether a group has an auto_revert that a user has written. Automatic updates imply one, and
 // `drover deploy` puts one into the files that it generates.
 func OrdersRevert(snap *state.Snapshot, j *state.Job, g *state.TaskGroup) bool {
-	if !g.Update.AutoRevert || g.Update.NewerImages == state.NewerImagesAuto {
-		return false
-	}
-
-	// A version that a client has read, changed and sent back has no source, or JSON without the header.
-	for _, v := range snap.JobVersions(j.Namespace, j.ID) {
-		source := snap.Submission(j.Namespace, j.ID, v.Version)
-		if source != nil && source.Format == state.FormatHCL && v.CreateIndex == j.CreateIndex {
-			return !strings.HasPrefix(source.Source, deploy.Header)
-		}
-	}
-	return !deploy.LooksGenerated(j, g)
+	isImplied := g.Update.NewerImages == state.NewerImagesAuto
+	return g.Update.AutoRevert && !isImplied && snap.Release(j).Origin != state.FromDeploy
 }
 
 // StaysUpdated reports whether a group's settings keep the older version out of a slot that it has left.

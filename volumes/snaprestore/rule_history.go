@@ -135,10 +135,7 @@ func (h *history) addWrites(v *state.Job, group string, a *state.Alloc) {
 	}
 
 	// The conversion of a Compose file adds a multi-writer mode by itself, for replicas of one version.
-	isCompose := slices.ContainsFunc(v.Group(group).Tasks, func(t state.Task) bool {
-		return t.Config["docker_defaults"] == true
-	})
-	statesMode := !isCompose && v.Group(group).Pod == nil
+	statesMode := !h.snap.Release(v).IsCompose() && v.Group(group).Pod == nil
 
 	n := h.snap.Node(a.NodeID)
 	pending := !a.HasStarted() && !a.TerminalClient() && n != nil && n.Status == state.NodeStatusReady

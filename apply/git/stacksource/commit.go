@@ -1,7 +1,6 @@
 package stacksource
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/drover-io/drover/apply/jobchange"
@@ -19,13 +18,13 @@ func RunningCommit(snap *state.Snapshot, src *state.StackSource, jobs []*state.J
 
 	var members []state.StackJob
 	for _, j := range jobs {
-		members = append(members, state.StackJob{ID: j.ID, Version: j.Version})
+		members = append(members, snap.StackMember(j))
 	}
 	return MatchingCommit(snap, k.Namespace, members, append([]state.StackVersion{*src.Applied}, k.Versions...))
 }
 
 // SubmittedCommit is like RunningCommit for the newest versions of a stack's jobs, whether or not they run. If they
-// match no commit, the newest version of the stack decides.
+// match no commit, the newest version of the stack that does decides.
 func SubmittedCommit(snap *state.Snapshot, src *state.StackSource) string {
 	k := snap.Stack(src.Namespace, src.Name)
 	if k == nil || src.Applied == nil {
@@ -33,8 +32,11 @@ func SubmittedCommit(snap *state.Snapshot, src *state.StackSource) string {
 	}
 
 	applied := append([]state.StackVersion{*src.Applied}, k.Versions...)
-	return cmp.Or(MatchingCommit(snap, k.Namespace, CurrentJobs(snap, k), applied),
-		MatchingCommit(snap, k.Namespace, k.Versions[0].Jobs, applied))
+	commit := MatchingCommit(snap, k.Namespace, CurrentJobs(snap, k), applied)
+	for i := 0; commit == "" && i < len(k.Versions); i++ {
+		commit = MatchingCommit(snap, k.Namespace, k.Versions[i].Jobs, applied)
+	}
+	return commit
 }
 
 // CurrentJobs returns the jobs that a new version of the stack would record.

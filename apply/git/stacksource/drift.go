@@ -1,13 +1,14 @@
 package stacksource
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/drover-io/drover/state"
 )
 
 // Drift lists how a stack differs from the last commit that was applied, as in `job "web" was stopped`. A changed image
-// digest and an automatic rollback are not drift, and neither is a count that a scaling block allows.
+// digest, an automatic rollback and scaling are not drift.
 func Drift(snap *state.Snapshot, src *state.StackSource) (changes []string) {
 	if src.Applied == nil {
 		return nil
@@ -71,17 +72,18 @@ func members(snap *state.Snapshot, src *state.StackSource) (all []member) {
 		if v := snap.JobVersion(src.Namespace, at.ID, at.Version); v != nil && v.SubmitTime <= src.Applied.Time {
 			m.applied = v
 		}
-		if m.applied != nil && m.current != nil && m.current.Version == at.Version {
-			m.applied = m.current // only this row has the progress of the deployment
+		m.change = m.describeChange(snap)
+
+		if m.applied != nil {
+			m.applied = snap.DeployedAs(src.Namespace, at)
 		}
 
-		m.change = m.describeChange()
 		all = append(all, m)
 	}
 	return all
 }
 
-func (m *member) describeChange() string {
+func (m *member) describeChange(snap *state.Snapshot) string {
 	was, is := m.applied, m.current
 	switch {
 	case is == nil && was != nil && was.KeepFor > 0 && state.RunsToEnd(was.Type): // it has finished and expired
@@ -92,9 +94,12 @@ func (m *member) describeChange() string {
 		return "was stopped"
 	case was == nil:
 		return "was replaced"
-	case is == was, is.AutoReverted() && is.Version == was.Version+1:
-		return ""
-	case specifiesSame(was, is):
+	}
+
+	is = cmp.Or(snap.JobVersion(is.Namespace, is.ID, snap.StackMember(is).Version), is)
+	failed := snap.JobVersion(is.Namespace, is.ID, is.Version-1)
+	isRollback := is.AutoReverted() && failed != nil && snap.StackMember(failed).Version == was.Version
+	if is.Version == was.Version || isRollback || specifiesSame(was, is) {
 		return ""
 	}
 	return "was changed"

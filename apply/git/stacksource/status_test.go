@@ -23,8 +23,9 @@ func TestCrashLoopAfterTheCommit(t *testing.T) {
 	crashes := func(c *st.Cluster) bool {
 		applied := *c.Job
 		applied.TaskGroups = job("db", pinned("a"), 1).TaskGroups
+		applied.Version = c.Job.Version - 1
 		m := member{id: c.Job.ID, applied: &applied, current: c.Job}
-		m.change = m.describeChange()
+		m.change = m.describeChange(c.Snapshot())
 		return m.crashes(c.Snapshot())
 	}
 	st.Check(t, nil, crashes, st.Cases[bool]{

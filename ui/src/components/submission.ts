@@ -22,6 +22,7 @@ const derivedFields: Record<Exclude<keyof JobView, keyof Job>, true> = {
   NextRuns: true,
   HasSubmission: true,
   NewerImages: true,
+  Release: true,
 };
 
 /** The fields of a job that are not part of its specification. */

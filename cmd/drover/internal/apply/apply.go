@@ -44,7 +44,8 @@ type applyOptions struct {
 	projectJob *state.Job
 	orphans    []string // services of the stored job that the project lacks
 
-	storedProject *state.Job // nil if the project is new
+	storedProject *state.Job    // nil if the project is new
+	storedRelease state.Release // its record
 	pull          bool
 	projectInput  compose.Input
 	versioned     []*versionedSet   // see planVersioned

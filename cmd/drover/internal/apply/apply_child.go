@@ -171,7 +171,7 @@ func (o *applyOptions) checkProjectName(ctx context.Context, c *api.Client, s *j
 			continue
 		}
 
-		switch found, err := isProject(ctx, c, j.Namespace, j.ID, j.Version); {
+		switch found, err := isProject(ctx, c, j.Namespace, j.ID); {
 		case err != nil:
 			return err
 		case found && isMember:

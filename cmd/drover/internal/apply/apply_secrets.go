@@ -83,7 +83,7 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 	if err := errs.First(o.checkUnset(all), o.checkUndecrypted(all)); err != nil {
 		return all, err
 	}
-	return all, o.checkOptional(ctx, c, all)
+	return all, o.checkOptional(all)
 }
 
 // plan reads the stored variable, and decides which of its items stay.

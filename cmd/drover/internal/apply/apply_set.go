@@ -12,9 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/verdict"
 )
 
 // jobSet is a set of jobs to apply together, with the modify indexes that they had when the set was built.
@@ -65,11 +63,8 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 			s.images = append(s.images, o.replacedImages()...)
 		}
 		s.pins[i] = append(s.pins[i], unresolved...)
-		if len(o.build.records) > 0 {
-			origin.WriteBuilds(files[i].submission, j, o.build.records)
-		}
 	}
-	return s, nil
+	return s, o.completeReleases(ctx, c, files)
 }
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
@@ -114,7 +109,9 @@ func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, f
 	}
 	for i, j := range jobs {
 		modifyIndex := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
-		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: modifyIndex, Submission: files[i].submission})
+		s.Jobs = append(s.Jobs, api.ApplyJob{
+			Job: j, JobModifyIndex: modifyIndex, Submission: files[i].submission, Release: files[i].release,
+		})
 	}
 	return s, o.checkSkipped(ctx, c, s)
 }
@@ -294,7 +291,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 // monitorOptions returns the options of --wait. As with `deploy`, the default timeout does not cut a release off.
 func (o *applyOptions) monitorOptions(pruned []state.JobKey) *job.MonitorOptions {
 	options := &job.MonitorOptions{Timeout: o.timeout, Pruned: pruned}
-	if o.projectJob != nil && verdict.IsRelease(o.projectJob) {
+	if o.project != nil && o.project.Extended {
 		options.Flags = o.flags
 	}
 	return options

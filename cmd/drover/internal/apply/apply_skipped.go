@@ -7,12 +7,9 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/compose"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -87,28 +84,14 @@ func (f skippedFiles) definerOf(ctx context.Context, c *api.Client, at state.Job
 		return f.manifest, nil
 	}
 
-	if found, err := isProject(ctx, c, j.Namespace, j.ID, j.Version); !found {
+	if found, err := isProject(ctx, c, j.Namespace, j.ID); !found {
 		return "", err
 	}
 	return f.compose, nil
 }
 
-// isProject reports whether a job was applied from a Compose project. A version that was not submitted as text, as
-// after scaling, is judged by the last one that was.
-func isProject(ctx context.Context, c *api.Client, namespace, id string, version uint64) (bool, error) {
-	const maxVersions = 20
-
-	for back := range min(version+1, maxVersions) {
-		text, _, err := c.JobSubmission(ctx, id, version-back, api.QueryOptions{Namespace: namespace})
-		if cli.IsNotFound(err) {
-			continue
-		} else if err != nil {
-			return false, err
-		}
-
-		header, _, _ := strings.Cut(text.Source, "\n")
-		return strings.HasSuffix(header, " by `drover apply`.") ||
-			strings.Contains(text.Source, origin.ProjectMarker), nil
-	}
-	return false, nil
+// isProject reports whether a job was applied from a Compose project.
+func isProject(ctx context.Context, c *api.Client, namespace, id string) (bool, error) {
+	release, err := readRelease(ctx, c, namespace, id)
+	return release.Origin == state.FromCompose, err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"strings"
 
@@ -171,26 +172,15 @@ func (o *applyOptions) checkCiphertext(a *cli.App, path string, j *state.Job) er
 	return errors.New(problem + "; store them with `drover var put`, or use filebase64 for a task that decrypts them")
 }
 
-// seedsComment starts the record of what the volumes of a project were filled from, as VOLUME=DIGEST.
-const seedsComment = "\n# Digests of the files that volumes were filled from:"
-
 // warnOfChangedSeeds names the paths that differ from what their volumes were filled from, and records the digests in
-// the job's source. A project that was last applied without Git has no record, so its files count as unchanged.
-func (o *applyOptions) warnOfChangedSeeds(ctx context.Context, a *cli.App, c *api.Client, source *state.Submission) {
+// the job's record. A project that was last applied without Git has no record, so its files count as unchanged.
+func (o *applyOptions) warnOfChangedSeeds(ctx context.Context, a *cli.App, c *api.Client, release *state.Release) {
 	if o.git == nil {
 		return
 	}
 
-	var words []string
-	var hasRecord bool
-	if o.storedProject != nil {
-		words, hasRecord = o.storedRecord(ctx, c, seedsComment)
-	}
-	seeds := map[string]string{}
-	for _, word := range words {
-		volume, digest, _ := strings.Cut(word, "=")
-		seeds[volume] = digest
-	}
+	seeds, hasRecord := map[string]string{}, len(o.storedRelease.Seeds) > 0
+	maps.Copy(seeds, o.storedRelease.Seeds)
 
 	for _, fill := range o.project.Fills {
 		if isCopy(fill.Volume) || seeds[fill.Volume] == fill.Digest {
@@ -206,12 +196,7 @@ func (o *applyOptions) warnOfChangedSeeds(ctx context.Context, a *cli.App, c *ap
 		o.warn(a, fmt.Sprintf("%s has changed, but volume %q was filled only once and keeps its files; if its "+
 			"services only read them, add :ro to the mounts", o.inProject(fill.Source), fill.Volume))
 	}
-
-	source.Source += seedsComment
-	for _, volume := range cli.SortedKeys(seeds) {
-		source.Source += " " + volume + "=" + seeds[volume]
-	}
-	source.Source += "\n"
+	release.Seeds = seeds
 }
 
 // inProject returns an absolute path relative to the project, because the place of the checkout means nothing to users.

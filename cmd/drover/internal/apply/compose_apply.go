@@ -11,9 +11,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
 )
@@ -94,22 +94,11 @@ func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, err
 	}
 
 	job.Namespace = selectedNamespace(a)
-	records := origin.ProjectMarker + "\n" + recordOfOptional(r) + recordOfNotes(r)
-	source := &state.Submission{Source: string(r.Job) + records, Format: state.FormatHCL}
-	return jobFile{path: name, job: job, submission: source}, nil
-}
-
-// storedRecord returns the words that follow a comment in the stored job's source, if that can be read and has it.
-func (o *applyOptions) storedRecord(ctx context.Context, c *api.Client, comment string) (words []string, found bool) {
-	j := o.storedProject
-	text, _, err := c.JobSubmission(ctx, j.ID, j.Version, api.QueryOptions{Namespace: j.Namespace})
-	if err != nil {
-		return nil, false
+	source := &state.Submission{Source: string(r.Job), Format: state.FormatHCL}
+	release := &state.Release{
+		Origin: state.FromCompose, Extended: r.Extended, Notes: noteIDs(r), OptionalEnvFiles: existingOptional(r),
 	}
-
-	_, record, found := strings.Cut(text.Source, comment)
-	line, _, _ := strings.Cut(record, "\n")
-	return strings.Fields(line), found
+	return jobFile{path: name, job: job, submission: source, release: release}, nil
 }
 
 // compareProject compares the project with its stored job. It finds the services that would stop, and chooses the stack
@@ -132,6 +121,9 @@ func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
 
 	if err == nil {
 		o.storedProject = stored.Job
+		if o.storedRelease, err = job.ReadRelease(ctx, c, stored); err != nil {
+			return err
+		}
 		if err := o.project.CheckGuards(stored.Job, j); err != nil {
 			return fmt.Errorf("nothing was applied because %w", err)
 		}
@@ -181,7 +173,7 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 	}
 
 	o.warnOfMounts(a)
-	o.warnOfChangedSeeds(ctx, a, c, o.projectFile(files).submission)
+	o.warnOfChangedSeeds(ctx, a, c, o.projectFile(files).release)
 	return o.planVersioned(ctx, c, o.projectFile(files).submission)
 }
 
@@ -192,7 +184,7 @@ func (o *applyOptions) projectFile(files *jobFiles) *jobFile {
 			return &files.valid[i]
 		}
 	}
-	return &jobFile{submission: &state.Submission{}}
+	return &jobFile{submission: &state.Submission{}, release: &state.Release{}}
 }
 
 // adaptProject converts the project again if the cluster or the token rules out a part of the first result.
@@ -230,7 +222,8 @@ func (o *applyOptions) adaptProject(ctx context.Context, a *cli.App, c *api.Clie
 	if err != nil {
 		return err
 	}
-	o.project, *o.projectJob, o.projectFile(files).submission = r, *f.job, f.submission
+	o.project, *o.projectJob = r, *f.job
+	o.projectFile(files).submission, o.projectFile(files).release = f.submission, f.release
 	return nil
 }
 

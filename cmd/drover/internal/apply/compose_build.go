@@ -13,15 +13,14 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/builder"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
 // buildOptions holds the flags for the build sections of Compose files.
 type buildOptions struct {
 	never    bool
-	imported bool           // set by buildProject
-	records  []origin.Build // of the new builds, and then of the stored job's
+	imported bool          // set by buildProject
+	records  []state.Build // of the new builds
 }
 
 func (o *buildOptions) addFlags(cmd *cobra.Command) {
@@ -72,12 +71,6 @@ func (o *applyOptions) buildProject(ctx context.Context, a *cli.App) error {
 	current, err := o.currentImages(ctx, c)
 	if err != nil {
 		return err
-	}
-
-	if j := o.storedProject; j != nil {
-		if text, _, err := c.JobSubmission(ctx, j.ID, j.Version, api.QueryOptions{Namespace: j.Namespace}); err == nil {
-			o.build.records = origin.Builds(&text.Submission)
-		}
 	}
 
 	if o.build.never {

@@ -8,15 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/compose"
 )
 
-// An apply prints only the notes that the previous one did not have. Their IDs are in a comment of the job's stored
-// source, because a change to that creates no version and restarts nothing.
-
-const notesComment = "\n# IDs of the notes that `drover apply` has printed: "
+// An apply prints only the notes that the previous one did not have. Their IDs are in the job's record.
 
 func noteID(key, text string) string {
 	return fmt.Sprintf("%.4x", sha256.Sum256([]byte(key+"\n"+text)))
@@ -24,9 +20,7 @@ func noteID(key, text string) string {
 
 func agentConfigID(r *compose.Result) string { return noteID("", string(r.Agent)) }
 
-// recordOfNotes returns the comment with the IDs of a project's notes, or "" if it has none.
-func recordOfNotes(r *compose.Result) string {
-	var ids []string
+func noteIDs(r *compose.Result) (ids []string) {
 	for _, n := range r.Notes {
 		for key := range strings.SplitSeq(n.At, ", ") {
 			ids = append(ids, noteID(key, n.Text))
@@ -35,11 +29,7 @@ func recordOfNotes(r *compose.Result) string {
 	if len(r.Agent) > 0 {
 		ids = append(ids, agentConfigID(r))
 	}
-
-	if len(ids) == 0 {
-		return ""
-	}
-	return notesComment + strings.Join(ids, " ") + "\n"
+	return ids
 }
 
 // printedNotes returns the IDs of the notes of a job's last apply. If they cannot be read, all notes count as new.
@@ -51,19 +41,13 @@ func printedNotes(ctx context.Context, a *cli.App, jobID string) map[string]bool
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	q := api.QueryOptions{Namespace: selectedNamespace(a)}
-	stored, _, err := c.Job(ctx, jobID, q)
-	if err != nil {
-		return nil
-	}
-	text, _, err := c.JobSubmission(ctx, jobID, stored.Version, q)
+	release, err := readRelease(ctx, c, selectedNamespace(a), jobID)
 	if err != nil {
 		return nil
 	}
 
 	printed := map[string]bool{}
-	_, record, _ := strings.Cut(text.Source, notesComment)
-	for id := range strings.FieldsSeq(record) {
+	for _, id := range release.Notes {
 		printed[id] = true
 	}
 	return printed

@@ -1,48 +1,45 @@
 package apply
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 )
 
-// An optional env file may be missing in every checkout, or only in this one. The job's stored source tells which.
-
-const optionalComment = "\n# IDs of the optional env files that existed:"
+// An optional env file may be missing in every checkout, or only in this one. The job's record tells which.
 
 func optionalID(f compose.OptionalEnvFile) string { return noteID(f.Service, f.Name) }
 
-// recordOfOptional returns the comment about a project's optional env files, or "" if it has none.
-func recordOfOptional(r *compose.Result) string {
+// existingOptional returns the IDs of a project's optional env files that exist, or nil if it names none.
+func existingOptional(r *compose.Result) *[]string {
 	if len(r.OptionalEnvFiles) == 0 {
-		return ""
+		return nil
 	}
 
-	words := []string{optionalComment}
+	ids := []string{}
 	for _, f := range r.OptionalEnvFiles {
 		if !f.Missing {
-			words = append(words, optionalID(f))
+			ids = append(ids, optionalID(f))
 		}
 	}
-	return strings.Join(words, " ") + "\n"
+	return &ids
 }
 
 // checkOptional refuses an apply in which a service loses secrets because an optional env file has disappeared.
-func (o *applyOptions) checkOptional(ctx context.Context, c *api.Client, secrets secretChanges) error {
+func (o *applyOptions) checkOptional(secrets secretChanges) error {
 	isMissing := func(f compose.OptionalEnvFile) bool { return f.Missing }
 	if o.storedProject == nil || !slices.ContainsFunc(o.project.OptionalEnvFiles, isMissing) {
 		return nil
 	}
 
-	existed, recorded := o.storedRecord(ctx, c, optionalComment)
+	existed := o.storedRelease.OptionalEnvFiles
+	recorded := existed != nil
 	for _, f := range o.project.OptionalEnvFiles {
 		stored := taskOf(o.storedProject, f.Service)
-		neverExisted := recorded && !slices.Contains(existed, optionalID(f))
+		neverExisted := recorded && !slices.Contains(*existed, optionalID(f))
 		if !f.Missing || neverExisted || stored == nil {
 			continue
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/status/verdict"
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
 
@@ -35,7 +34,7 @@ func (o *applyOptions) printSchedules(w io.Writer) {
 
 // explainFailedRelease tells what the cluster does next, if the deployment of this apply has failed.
 func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *api.Client) {
-	if o.storedProject == nil || !verdict.IsRelease(o.projectJob) {
+	if o.storedProject == nil || !o.project.Extended {
 		return
 	}
 
@@ -56,11 +55,12 @@ func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *
 // and mean the release before it. With data, an update that has failed is the exception, because its report recommends
 // that command.
 func checkDefaultRevert(ctx context.Context, c *api.Client, stack *api.StackView, data bool) error {
-	if len(stack.Versions) < 2 || stack.Versions[0].Reason == "" {
+	versions := sinceLastChange(stack)
+	if len(versions) < 2 || versions[0].Reason == "" {
 		return nil
 	}
 
-	newest, previous := stack.Versions[0], stack.Versions[1]
+	newest, previous := versions[0], versions[1]
 	for _, member := range newest.Jobs {
 		exists := slices.ContainsFunc(stack.Jobs, func(j api.JobListItem) bool { return j.ID == member.ID })
 		if !exists || slices.Contains(previous.Jobs, member) {
@@ -87,7 +87,13 @@ func checkDefaultRevert(ctx context.Context, c *api.Client, stack *api.StackView
 // previousVersion returns the version that a stack is reverted to by default. It skips the releases and the
 // automatic updates that did not succeed, and the versions that a confined token has only applied again.
 func previousVersion(ctx context.Context, c *api.Client, stack *api.StackView) (*uint64, error) {
-	jobs := map[state.StackJob]*state.Job{}
+	versions := sinceLastChange(stack)
+	if len(versions) < 2 {
+		return nil, fmt.Errorf("cannot revert stack %q: version %d is its only version", stack.Name,
+			versions[0].Version)
+	}
+
+	jobs, mustSucceed := map[state.StackJob]*state.Job{}, map[string]bool{}
 	for _, j := range stack.Jobs {
 		history, _, err := c.JobVersions(ctx, j.ID, api.QueryOptions{Namespace: stack.Namespace})
 		if err != nil {
@@ -96,12 +102,21 @@ func previousVersion(ctx context.Context, c *api.Client, stack *api.StackView) (
 		for _, v := range history.Versions {
 			jobs[state.StackJob{ID: v.ID, Version: v.Version}] = v
 		}
+		if j.Type == state.JobTypeService && slices.ContainsFunc(history.Versions, isUnreleased) {
+			release, err := readRelease(ctx, c, stack.Namespace, j.ID)
+			if err != nil {
+				return nil, err
+			}
+			mustSucceed[j.ID] = release.Extended
+		}
 	}
 
-	failed := func(j state.StackJob) bool { return isUnreleased(jobs[j]) }
+	failed := func(j state.StackJob) bool {
+		return isUnreleased(jobs[j]) && (mustSucceed[j.ID] || jobs[j].UpdatesImages())
+	}
 	same := func(a, b state.StackJob) bool { return a == b || differsOnlyInConfinement(jobs[a], jobs[b]) }
-	newest := stack.Versions[0].Jobs
-	for _, v := range stack.Versions[1:] {
+	newest := versions[0].Jobs
+	for _, v := range versions[1:] {
 		appliedAgain := !slices.Equal(v.Jobs, newest) && slices.EqualFunc(v.Jobs, newest, same)
 		if !appliedAgain && !slices.ContainsFunc(v.Jobs, failed) {
 			return &v.Version, nil
@@ -119,13 +134,19 @@ func differsOnlyInConfinement(a, b *state.Job) bool {
 	return jobchange.WithoutConfinement(a).SpecEqual(jobchange.WithoutConfinement(b))
 }
 
-// isUnreleased reports whether a job, which may be nil, is a release or an automatic update that has not succeeded.
+// isUnreleased reports whether a job, which may be nil, is a service whose deployment has not succeeded.
 func isUnreleased(j *state.Job) bool {
 	if j == nil || j.Type != state.JobTypeService || j.Rollout == nil {
 		return false
 	}
-	succeeded := j.Rollout.Status == state.RolloutSuccessful || j.Rollout.Proven
-	return !succeeded && (verdict.IsRelease(j) || j.UpdatesImages())
+	return j.Rollout.Status != state.RolloutSuccessful && !j.Rollout.Proven
+}
+
+// sinceLastChange returns the versions of a stack without the rollbacks and renewals that follow its last change, which
+// is the one that a user wants to undo.
+func sinceLastChange(stack *api.StackView) []state.StackVersion {
+	i := slices.IndexFunc(stack.Versions, func(v state.StackVersion) bool { return !v.Derived })
+	return stack.Versions[max(i, 0):]
 }
 
 // withScheduledRunning returns a request in which each scheduled group has an allocation, so that its plan has a node

@@ -281,7 +281,8 @@ func parseConverted(a *cli.App, j kubernetes.Job) (jobFile, error) {
 	if err != nil {
 		return jobFile{}, errors.New(strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
-	return jobFile{path: j.File, job: parsed, submission: source}, nil
+	release := &state.Release{Origin: state.FromManifests}
+	return jobFile{path: j.File, job: parsed, submission: source, release: release}, nil
 }
 
 // explainManifests prints how the jobs differ from the manifests, and the agent configuration that they require.

@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/state/varref"
 )
 
@@ -190,26 +189,4 @@ func addChangedPaths(paths map[string]bool, before, after *state.Job) {
 			}
 		}
 	}
-}
-
-// renewedJobs returns the jobs of a stack that differ from their applied versions only in the values of variables.
-func renewedJobs(ctx context.Context, c *api.Client, stack *api.StackView) (ids []string) {
-	for _, applied := range stack.Versions[0].Jobs {
-		changed := func(j api.JobListItem) bool { return j.ID == applied.ID && j.Version != applied.Version }
-		if !slices.ContainsFunc(stack.Jobs, changed) {
-			continue
-		}
-		history, _, err := c.JobVersions(ctx, applied.ID, api.QueryOptions{Namespace: stack.Namespace})
-		if err != nil {
-			continue // the token may only list the job, so only its version is known
-		}
-
-		for _, v := range history.Versions {
-			newest := history.Versions[0]
-			if v.Version == applied.Version && newest.Cause == cause.VariablesChanged && v.SpecEqual(newest) {
-				ids = append(ids, applied.ID)
-			}
-		}
-	}
-	return ids
 }

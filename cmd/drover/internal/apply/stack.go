@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,7 +76,12 @@ func newStackStatus(a *cli.App) *cobra.Command {
 				if len(stack.Versions) == 0 {
 					return writeSourceOnly(w, stack.Source)
 				}
-				if err := writeStack(w, stack, renewedJobs(ctx, c, stack)); err != nil || !diff {
+
+				list, _, err := c.StackReleases(ctx, stack.Name, api.QueryOptions{Namespace: stack.Namespace})
+				if err != nil {
+					return err
+				}
+				if err := writeStack(w, stack, list.Releases); err != nil || !diff {
 					return err
 				}
 				return writeStackChanges(ctx, w, c, stack)
@@ -91,77 +95,18 @@ func newStackStatus(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func writeStack(w io.Writer, stack *api.StackView, renewed []string) error {
-	latest := stack.Versions[0]
-	if err := cli.WriteKeyValues(w, "Name", stack.Name, "Namespace", stack.Namespace, "Version",
-		strconv.FormatUint(latest.Version,
-			10),
-		"Applied", cli.Time(latest.Time)); err != nil {
-		return err
-	}
-	if stack.Source != nil {
-		if err := writeSource(w, stack.Source); err != nil {
-			return err
-		}
-	}
-
-	applied := map[string]uint64{}
-	for _, j := range latest.Jobs {
-		applied[j.ID] = j.Version
-	}
-	fmt.Fprintln(w, "\nJobs")
-	var rows [][]string
-	for _, j := range stack.Jobs {
-		version, inStack := applied[j.ID]
-		rows = append(rows, []string{j.ID, j.Type, j.Status, strconv.FormatUint(j.Version, 10),
-			describeDrift(&j, version, inStack, slices.Contains(renewed, j.ID))})
-	}
-	if err := cli.WriteTable(w, "ID|Type|Status|Version|Since Applied", rows); err != nil {
-		return err
-	}
-	fmt.Fprintln(w, "\nVersions")
-	rows = nil
-	for _, v := range stack.Versions {
-		reason := v.Reason
-		if v.Commit != "" {
-			reason = "commit " + stacksource.Short(v.Commit)
-		}
-		rows = append(rows, []string{strconv.FormatUint(v.Version, 10), cli.Time(v.Time),
-			strconv.Itoa(len(v.Jobs)), cli.OrDash(reason)})
-	}
-	return cli.WriteTable(w, "Version|Applied|Jobs|Reason", rows)
-}
-
-// describeDrift returns how a job has changed since its stack was last applied. inStack reports whether that apply
-// included the job, and appliedVersion is the job version that it registered.
-func describeDrift(j *api.JobListItem, appliedVersion uint64, inStack, renewed bool) string {
-	switch {
-	case j.ScheduleOf != "" && !j.Stop:
-		return "follows " + j.ScheduleOf
-	case j.Stop && !inStack:
-		return "not in the stack"
-	case j.Stop:
-		return "stopped"
-	case !inStack:
-		return "started"
-	case renewed:
-		return "unchanged, with new values of variables"
-	case appliedVersion != j.Version:
-		return fmt.Sprintf("changed, was version %d", appliedVersion)
-	}
-	return "unchanged"
-}
-
 func newStackRevert(a *cli.App) *cobra.Command {
 	var f job.MonitorOptions
-	var to cli.OptionalUint
+	var selected string
 	var yes, data bool
-	cmd := &cobra.Command{
+	var cmd *cobra.Command
+	cmd = &cobra.Command{
 		Use:   "revert <stack>",
 		Short: "Revert all jobs of a stack to an earlier version",
 		Long: `Revert every job of a stack to its state after an earlier apply, by default the
 previous one, and stop the jobs that were not part of the stack at that time. The
-change is atomic. Use "drover stack status" to list the versions.
+change is atomic. Use "drover stack status" to list the versions. --to takes the
+number of one, or a commit, which selects its newest version that succeeded.
 
 The command first lists what changes besides the images, such as volumes, host names
 and secrets. If it lists anything on a terminal, it then prompts.
@@ -181,42 +126,32 @@ Exit codes are the same as for "drover job run".`,
 			if err != nil {
 				return err
 			}
-			if to.Value == nil {
-				if err := checkDefaultRevert(ctx, c, stack, data); err != nil {
-					return err
-				}
+			to, err := revertTarget(ctx, c, stack, selected, cmd.Flags().Changed("to"), data)
+			if err != nil {
+				return err
 			}
 			if data {
-				return revertStackData(ctx, a, c, &f, stack, to.Value, yes)
+				return revertStackData(ctx, a, c, &f, stack, to, yes)
 			}
-			if to.Value == nil && len(stack.Versions) < 2 {
-				return fmt.Errorf("cannot revert stack %q: version %d is its only version", stack.Name,
-					stack.Versions[0].Version)
-			}
-			if to.Value == nil {
-				if to.Value, err = previousVersion(ctx, c, stack); err != nil {
-					return err
-				}
-			}
-			if err := confirmRevert(ctx, a, c, stack, *to.Value, yes, false); err != nil {
+			if err := confirmRevert(ctx, a, c, stack, *to, yes, false); err != nil {
 				return err
 			}
 
 			started := time.Now()
-			resp, err := c.RevertStack(ctx, stack.Name, *to.Value, f.Write(stack.Namespace))
+			resp, err := c.RevertStack(ctx, stack.Name, *to, f.Write(stack.Namespace))
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Reverted stack %q to version %d.\n", stack.Name, *to.Value)
+			fmt.Fprintf(a.Out, "Reverted stack %q to version %d.\n", stack.Name, *to)
 			for _, w := range resp.Warnings {
 				fmt.Fprintln(a.Err, "Warning:", w)
 			}
-			return monitorRevert(ctx, a, c, &f, stack, *to.Value, resp, started)
+			return monitorRevert(ctx, a, c, &f, stack, *to, resp, started)
 		}),
 		ValidArgsFunction: completeStacks(a),
 	}
 	f.AddFlags(cmd)
-	cmd.Flags().Var(&to, "to", "`version` of the stack to revert to")
+	cmd.Flags().StringVar(&selected, "to", "", "`version` of the stack to revert to, or its commit")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not prompt")
 	cmd.Flags().BoolVar(&data, "data", false, "also restore the pool volumes to their contents from before the update")
 	return cmd

@@ -72,6 +72,7 @@ func confirmRevert(
 			fmt.Fprintf(a.Err, "Warning: cannot list the changes of job %q: %v\n", j.ID, err)
 			listed = true
 		} else if !d.IsKubernetesJob() {
+			d.To = to // the number that the user knows
 			listed = d.WriteRevert(a.Out) || listed
 			if !withData {
 				d.WarnOfNewerData(a.Err)

@@ -15,7 +15,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/image"
 	"github.com/drover-io/drover/jobspecs/compose"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,7 +25,7 @@ type Build struct {
 	Tasks  []Task // that run the image
 	Digest string // set by Run
 
-	Record origin.Build // set by Run
+	Record state.Build  // set by Run
 	Built  func() error // if set, Run calls it before it delivers any image
 
 	arches, ids []string // in the same order

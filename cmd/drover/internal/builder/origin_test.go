@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/internal/testing/need"
-	"github.com/drover-io/drover/jobspecs/origin"
+	"github.com/drover-io/drover/state"
 )
 
 func TestRemoteName(t *testing.T) {
@@ -48,7 +48,7 @@ func TestOrigin(t *testing.T) {
 	if out, err := script.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	origin := func(path string) origin.Build {
+	origin := func(path string) state.Build {
 		var b Build
 		b.Context = filepath.Join(dir, path)
 		return b.Origin(t.Context())

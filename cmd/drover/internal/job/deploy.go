@@ -18,7 +18,6 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/jobfile"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -230,6 +229,9 @@ func (o *deployOptions) readJob(ctx context.Context, c *api.Client) (index uint6
 	if err != nil {
 		return 0, err
 	}
+	if o.stored, err = ReadRelease(ctx, c, view); err != nil {
+		return 0, err
+	}
 	o.Job, o.Versions = view.Job, history.Versions
 	o.Submission, err = sourceOf(ctx, c, view, history.Versions)
 	return view.JobModifyIndex, err
@@ -276,9 +278,15 @@ func (o *deployOptions) register(
 		pins = append(all[0], o.pin.Unresolved(result.ChangedTask())...)
 	}
 
-	origin.WriteBuilds(result.Submission, result.Job, o.buildRecords())
+	release := state.Release{Builds: o.buildRecords()} // an existing job keeps its origin
+	if o.Job == nil {
+		release.Origin = state.FromDeploy
+	}
+	KeepRelease(o.Level, result.Job, result.Submission, release)
+
 	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
 		Job: result.Job, Submission: result.Submission, Pin: api.PinOff, EnforceIndex: true, JobModifyIndex: index,
+		Release: &release,
 	}, api.WriteOptions{})
 	if errors.Is(err, api.ErrConflict) {
 		if now, readErr := o.readJob(ctx, c); readErr == nil && now != index {

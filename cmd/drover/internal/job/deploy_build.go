@@ -16,7 +16,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/builder"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/wording"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -96,7 +95,7 @@ func (o *deployOptions) checkProject(ctx context.Context, a *cli.App, draft *dep
 
 	group := o.Job.Group(draft.Group)
 	image, _ := group.Task(draft.Task).TaskImage()
-	built, _ := origin.FindBuild(o.Submission, image) // without a record, nothing is certain
+	built, _ := o.stored.Build(image) // without a record, nothing is certain
 	same, foreign := built.Compare(o.build.Origin(ctx).Project)
 	if same {
 		return nil
@@ -121,8 +120,8 @@ func (o *deployOptions) checkProject(ctx context.Context, a *cli.App, draft *dep
 }
 
 // buildRecords returns the record of the new build, if there is one, and then those of the existing job.
-func (o *deployOptions) buildRecords() []origin.Build {
-	records := origin.Builds(o.Submission)
+func (o *deployOptions) buildRecords() []state.Build {
+	records := slices.Clone(o.stored.Builds)
 	if o.build == nil {
 		return records
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/jobfile"
-	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -64,10 +63,8 @@ func TestDirectoryReplacesOnlyItsOwnJob(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unrecorded := *built.Submission
 	first.build.Record = first.build.Origin(t.Context())
 	first.build.Record.Digest = "sha256:aaaaaaaaaaaa"
-	origin.WriteBuilds(built.Submission, built.Job, first.buildRecords())
 
 	for line, want := range map[string][2]string{ // with and without a record
 		"./crm/backend":                   {"quiet", "warned"},
@@ -79,9 +76,9 @@ func TestDirectoryReplacesOnlyItsOwnJob(t *testing.T) {
 		"./other/backend --host blog.test":                       {"refused", "refused"},
 		"./other/backend --host blog.test --name backend":        {"quiet", "quiet"},
 	} {
-		for i, source := range []*state.Submission{built.Submission, &unrecorded} {
+		for i, stored := range []state.Release{{Builds: first.buildRecords()}, {}} {
 			o, _ := deployWith(t, line)
-			o.Job, o.Submission = built.Job, source
+			o.Job, o.stored = built.Job, stored
 			var out strings.Builder
 			draft := &deploy.JobGenerateResponse{Group: "backend", Task: "backend"}
 

@@ -27,6 +27,7 @@ type deployOptions struct {
 	print   bool
 	pin     PinOptions
 	monitor MonitorOptions
+	stored  state.Release // of the existing job
 
 	image     string // --image
 	buildArgs []string

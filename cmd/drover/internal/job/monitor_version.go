@@ -32,6 +32,7 @@ type versionMonitor struct {
 	pruned         []state.JobKey        // see MonitorOptions.Pruned
 	condition      state.JobCondition    // at the outcome
 	createIndex    uint64                // of the job, whose versions start again if it is purged
+	renumbered     bool                  // the job's stack has another number for this version
 
 	final    state.Verdict // that ended the monitoring
 	promotes bool          // with the goal verdict.Verified, promote healthy canaries instead of waiting for a user
@@ -256,7 +257,9 @@ func (m *versionMonitor) readCondition(ctx context.Context) {
 }
 
 func (m *versionMonitor) printCondition() {
-	if m.condition.Summary != "" {
+	// After a success, the summary would add only a number that does not select this version in the stack.
+	misleads := m.renumbered && m.final.Code == state.VerdictSucceeded
+	if m.condition.Summary != "" && !misleads {
 		_ = m.printf("Condition: %s\n", cli.OneLine(m.condition.Summary))
 	}
 }

@@ -160,17 +160,30 @@ func (o *runOptions) rerunIfForced(
 // WriteRegistration prints the result of registering a job.
 func WriteRegistration(w io.Writer, resp *api.JobRegisterResponse) {
 	writePins(w, resp.Pins)
+
+	// A job in a stack is reverted by the stack's number.
+	version := fmt.Sprintf("version %d", resp.Version)
+	if isRenumbered(resp) {
+		version = fmt.Sprintf("version %d of stack %q", resp.StackVersion, resp.Stack)
+	}
+
 	switch {
 	case !resp.Changed && UncheckedImages(resp.Pins) != "":
-		fmt.Fprintf(w, "Job %q is unchanged at version %d, but %s.\n", resp.ID, resp.Version,
-			UncheckedImages(resp.Pins))
+		fmt.Fprintf(w, "Job %q is unchanged at %s, but %s.\n", resp.ID, version, UncheckedImages(resp.Pins))
 	case !resp.Changed:
-		fmt.Fprintf(w, "Job %q is unchanged at version %d.\n", resp.ID, resp.Version)
-	case resp.Version == 0:
+		fmt.Fprintf(w, "Job %q is unchanged at %s.\n", resp.ID, version)
+	case resp.Version == 0 && resp.StackVersion == 0:
 		fmt.Fprintf(w, "Registered job %q.\n", resp.ID)
+	case resp.Version == 0:
+		fmt.Fprintf(w, "Registered job %q in %s.\n", resp.ID, version)
 	case resp.Reason != "":
-		fmt.Fprintf(w, "Updated job %q to version %d: %s.\n", resp.ID, resp.Version, resp.Reason)
+		fmt.Fprintf(w, "Updated job %q to %s: %s.\n", resp.ID, version, resp.Reason)
 	default:
-		fmt.Fprintf(w, "Updated job %q to version %d.\n", resp.ID, resp.Version)
+		fmt.Fprintf(w, "Updated job %q to %s.\n", resp.ID, version)
 	}
+}
+
+// isRenumbered reports whether a job's stack has another number for the registered version.
+func isRenumbered(resp *api.JobRegisterResponse) bool {
+	return resp.Stack != "" && resp.StackVersion != resp.Version
 }

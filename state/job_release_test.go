@@ -1,38 +1,8 @@
-package origin
+package state
 
-import (
-	"strings"
-	"testing"
+import "testing"
 
-	"github.com/drover-io/drover/state"
-)
-
-func TestRecordFollowsItsImage(t *testing.T) {
-	const file = "job \"shop\" {}\n"
-	digest := "sha256:" + strings.Repeat("a", 64)
-	task := state.Task{Config: map[string]any{"image": "shop:1@" + digest}}
-	job := &state.Job{TaskGroups: []state.TaskGroup{{Tasks: []state.Task{task, task}}}}
-	source := &state.Submission{Source: file, Format: state.FormatHCL}
-
-	for _, digit := range []string{"1", "2"} {
-		r := Build{Digest: state.ShortDigest(digest), Commit: strings.Repeat(digit, 40), Dirty: true}
-		WriteBuilds(source, job, append([]Build{r}, Builds(source)...))
-	}
-	if r, _ := FindBuild(source, "shop:1@"+digest); r.Revision() != "2222222-dirty" || len(Builds(source)) != 1 {
-		t.Errorf("got %+v from:\n%s", r, source.Source)
-	}
-	if r, found := FindBuild(source, "shop:1"); found || r.Revision() != "" {
-		t.Errorf("another image has the record %+v", r)
-	}
-
-	task.Config["image"] = "shop:2"
-	WriteBuilds(source, job, Builds(source))
-	if source.Source != file {
-		t.Errorf("the record outlives its image:\n%s", source.Source)
-	}
-}
-
-func TestCompare(t *testing.T) {
+func TestCompareProjects(t *testing.T) {
 	built := Project{Root: "r", Remote: "o", Subdir: "s", Path: "p"}
 	for name, c := range map[string]struct {
 		next          Project

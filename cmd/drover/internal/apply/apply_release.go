@@ -1,0 +1,66 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/builder"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/state"
+)
+
+// readRelease returns the record of a job's current version.
+func readRelease(ctx context.Context, c *api.Client, namespace, id string) (state.Release, error) {
+	view, _, err := c.Job(ctx, id, api.QueryOptions{Namespace: namespace})
+	if err != nil {
+		return state.Release{}, err
+	}
+	return job.ReadRelease(ctx, c, view)
+}
+
+// completeReleases adds the commit and the builds to the records of the files, whose jobs have their final images.
+func (o *applyOptions) completeReleases(ctx context.Context, c *api.Client, files []jobFile) error {
+	commit, dirty := o.checkedOut(ctx)
+	for _, f := range files {
+		f.release.Commit, f.release.Dirty = commit, dirty
+		if f.job != o.projectJob {
+			continue
+		}
+
+		info, err := c.AccessInfo(ctx)
+		if err != nil {
+			return fmt.Errorf("read the cluster's feature level: %w", err)
+		}
+		f.release.Builds = slices.Concat(o.build.records, o.storedRelease.Builds)
+		job.KeepRelease(info.Level, f.job, f.submission, *f.release)
+	}
+	return nil
+}
+
+// checkedOut returns the commit that all applied paths are from, or "". The leader knows that of a run from Git.
+func (o *applyOptions) checkedOut(ctx context.Context) (commit string, dirty bool) {
+	if o.git != nil || slices.Contains(o.paths, "-") {
+		return "", false
+	}
+
+	seen := map[string]bool{}
+	for _, dir := range o.paths {
+		if !isDir(dir) {
+			dir = filepath.Dir(dir)
+		}
+		if seen[dir] {
+			continue
+		}
+		seen[dir] = true
+
+		own, changed := builder.Commit(ctx, dir)
+		if own == "" || (commit != "" && own != commit) {
+			return "", false
+		}
+		commit, dirty = own, dirty || changed
+	}
+	return commit, dirty
+}

@@ -1,0 +1,35 @@
+package job
+
+import (
+	"context"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
+)
+
+// ReadRelease returns the record of a stored job.
+func ReadRelease(ctx context.Context, c *api.Client, j *api.JobView) (state.Release, error) {
+	if j.Release != nil {
+		return *j.Release, nil
+	}
+
+	// The servers are below level 8.
+	text, _, err := c.JobSubmission(ctx, j.ID, j.Version, api.QueryOptions{Namespace: j.Namespace})
+	if cli.IsNotFound(err) {
+		return state.InferRelease(j.Job, nil, state.Release{}), nil
+	} else if err != nil {
+		return state.Release{}, err
+	}
+	return state.InferRelease(j.Job, &text.Submission, state.Release{}), nil
+}
+
+// KeepRelease writes the record of a job into its file if the cluster's level is too low to store it otherwise. file
+// may be nil.
+func KeepRelease(level int, j *state.Job, file *state.Submission, r state.Release) {
+	if level < feature.ReleaseRecords && file != nil && file.Format == state.FormatHCL {
+		r.Builds = r.BuildsOf(j)
+		file.Source = r.InComments(file.Source)
+	}
+}

@@ -1,0 +1,202 @@
+package state
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/drover-io/drover/state/cause"
+)
+
+// This file is the only code that derives a Release from a job's file or settings. That is needed for the versions that
+// were stored below level 8, and for requests without a record. The rise to level 8 stores its results, so they cannot
+// change.
+
+// The comments of a job file that hold its record below level 8.
+const (
+	buildComment    = "// drover build: "
+	projectComment  = "# Services that run as an earlier release converted them:"
+	optionalComment = "# IDs of the optional env files that existed:"
+	notesComment    = "# IDs of the notes that `drover apply` has printed:"
+)
+
+var manifestHeader = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^# Converted from [A-Z][A-Za-z]+/.*\n(#.*\n|\n)*job "`)
+})
+
+// InferRelease returns the record of a job that was submitted without one. file may be nil. earlier is the record of
+// the version that the job replaces, or empty. It supplies what the file does not tell.
+func InferRelease(j *Job, file *Submission, earlier Release) Release {
+	r := earlier
+	hasHeader := file != nil && file.Format != FormatJSON
+	other := Release{Origin: inferOrigin(j, file, hasHeader), Builds: r.Builds}
+
+	// Settings alone tell only whether the Compose converter has written them.
+	isKnown := hasHeader || r.Origin == "" || r.IsCompose() != other.IsCompose()
+	if isKnown && other.Origin != r.Origin {
+		r = other
+	}
+	r.Extended = r.IsCompose() && hasExtendedSettings(j)
+
+	if hasHeader {
+		r.readComments(file.Source)
+	}
+	r.Builds = r.BuildsOf(j)
+	return r
+}
+
+func inferOrigin(j *Job, file *Submission, hasHeader bool) ReleaseOrigin {
+	var text string
+	if hasHeader {
+		text = file.Source
+	}
+	header, _, _ := strings.Cut(text, "\n")
+
+	followsDocker := func(g TaskGroup) bool {
+		return slices.ContainsFunc(g.Tasks, func(t Task) bool { return t.Config["docker_defaults"] == true })
+	}
+	switch {
+	case j.Origin != nil, hasHeader && IsManifestFile(j, file):
+		return FromManifests
+	case strings.HasSuffix(header, " by `drover apply`."), strings.Contains(text, "\n"+projectComment):
+		return FromCompose
+	case strings.HasPrefix(header, "// Written by `drover deploy`,"), !hasHeader && looksGenerated(j):
+		return FromDeploy
+	case slices.ContainsFunc(j.TaskGroups, followsDocker):
+		return FromConverted
+	}
+	return FromJobFile
+}
+
+// IsManifestFile reports whether a job's file is a Kubernetes workload as the converter writes it.
+func IsManifestFile(j *Job, file *Submission) bool {
+	isWorkload := len(j.TaskGroups) == 1 && j.TaskGroups[0].Name == j.ID
+	return isWorkload && file.Variables == "" && len(file.VariableFlags) == 0 &&
+		manifestHeader().MatchString(file.Source)
+}
+
+// looksGenerated reports whether a job has the names and the restart policy that `drover deploy` gives it.
+func looksGenerated(j *Job) bool {
+	g := j.Group(j.ID)
+	if g == nil || g.Task(j.ID) == nil {
+		return false
+	}
+
+	r := g.RestartPolicy
+	return r.Attempts == 3 && r.Delay.Seconds() == 2 && r.Interval.Minutes() == 1 && r.Mode == RestartModeDelay
+}
+
+// hasExtendedSettings reports whether a job has settings that a Compose project gets only with x-drover.
+func hasExtendedSettings(j *Job) bool {
+	return slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool {
+		staysOrHasData := g.Update.NoFallback || g.KeepsData()
+		return g.Schedule != nil || g.Update.FallBackTogether || (g.Update.FailFast && staysOrHasData)
+	})
+}
+
+func (r *Release) readComments(text string) {
+	isSeparator := func(c rune) bool { return c == ' ' || c == '\r' || c == '\n' }
+	var builds []Build
+	for line := range strings.Lines(text) {
+		if rest, found := strings.CutPrefix(line, buildComment); found {
+			var b Build
+			if err := json.Unmarshal([]byte(rest), &b); err == nil { // users can edit the file
+				builds = append(builds, b)
+			}
+		} else if rest, found := strings.CutPrefix(line, notesComment); found {
+			r.Notes = strings.FieldsFunc(rest, isSeparator)
+		} else if rest, found := strings.CutPrefix(line, optionalComment); found {
+			r.OptionalEnvFiles = new(strings.FieldsFunc(rest, isSeparator))
+		}
+	}
+	r.Builds = slices.Concat(builds, r.Builds)
+}
+
+// InComments returns a job file with the record in its comments, which is all that a cluster below level 8 stores.
+func (r Release) InComments(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
+		if !strings.HasPrefix(line, buildComment) {
+			out.WriteString(line)
+		}
+	}
+	add := func(comment string, words []string) {
+		if !strings.Contains(text, "\n"+comment) {
+			out.WriteString(strings.Join(append([]string{"\n" + comment}, words...), " ") + "\n")
+		}
+	}
+
+	if r.Origin == FromCompose { // a leader of that level refuses x-drover without it
+		add(projectComment, nil)
+	}
+	if r.OptionalEnvFiles != nil {
+		add(optionalComment, *r.OptionalEnvFiles)
+	}
+	if len(r.Notes) > 0 {
+		add(notesComment, r.Notes)
+	}
+	for _, b := range r.Builds {
+		out.WriteString(buildComment + string(marshal(b)) + "\n")
+	}
+	return out.String()
+}
+
+// fileBefore returns the HCL file of a version or else of the newest one before it, or nil. A version that a client has
+// read, changed and sent back has no file, or one in JSON.
+func (s *Snapshot) fileBefore(j *Job) *Submission {
+	for _, v := range s.JobVersions(j.Namespace, j.ID) {
+		if v.Version > j.Version || v.CreateIndex != j.CreateIndex {
+			continue
+		}
+		if file := s.Submission(j.Namespace, j.ID, v.Version); file != nil && file.Format == FormatHCL {
+			return file
+		}
+	}
+	return nil
+}
+
+// adoptReleases stores a record for each version whose file, or an earlier one, is stored. It also gives each stack a
+// version for the jobs that have changed since its last one.
+func (t *tx) adoptReleases() {
+	for _, v := range slices.Collect(versionRows(t.next).all()) {
+		if file := t.next.fileBefore(v); file != nil {
+			t.storeRelease(v, InferRelease(v, file, Release{}))
+		}
+	}
+
+	for j := range t.next.Jobs() {
+		if applied := t.next.appliedVersion(j); applied != nil && differsOnlyInCounts(applied, j) {
+			t.recordScaling(applied, j)
+		} else {
+			t.noteVersion(j, j.Cause == cause.AutoReverted || j.Cause == cause.VariablesChanged)
+		}
+	}
+}
+
+// appliedVersion returns the earlier version of a job that the newest version of its stack has, or nil.
+func (s *Snapshot) appliedVersion(j *Job) *Job {
+	k := s.Stack(j.Namespace, j.Stack)
+	if k == nil {
+		return nil
+	}
+
+	members := k.Versions[0].Jobs
+	if at, found := findMember(members, j.ID); found && members[at].Version < j.Version {
+		return s.JobVersion(j.Namespace, j.ID, members[at].Version)
+	}
+	return nil
+}
+
+// differsOnlyInCounts reports whether a version may have been created by scaling an earlier one.
+func differsOnlyInCounts(earlier, j *Job) bool {
+	scaled := *j
+	scaled.TaskGroups, scaled.Scaled = slices.Clone(j.TaskGroups), nil
+	for i := range scaled.TaskGroups {
+		if g := earlier.Group(scaled.TaskGroups[i].Name); g != nil {
+			scaled.TaskGroups[i].Count = g.Count
+		}
+	}
+	return !earlier.SpecEqual(j) && earlier.SpecEqual(&scaled)
+}
