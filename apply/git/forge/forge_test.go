@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 	"unicode/utf8"
 )
 
@@ -161,6 +162,8 @@ func TestPostFailures(t *testing.T) {
 		{401, "", `{"message":"bad token s3cret"}`, "bad token ***", false},
 		{404, "", `{"message":"Not Found"}`, "has access", false},
 		{403, "Retry-After", `{"message":"slow down"}`, "slow down", true},
+		{403, "", `{"message":"secondary rate limit"}`, "secondary", true},
+		{403, "", "", "Forbidden", false},
 		{409, "", `{"message":{"base":["locked"]}}`, "locked", true},
 		{502, "", "", "Bad Gateway", true},
 	} {
@@ -223,4 +226,23 @@ func FuzzRepository(f *testing.F) {
 			t.Error("no endpoint and no error")
 		}
 	})
+}
+
+func TestRetryAfter(t *testing.T) {
+	for _, tt := range []struct {
+		code       int
+		retryAfter string
+		want       time.Duration
+	}{
+		{403, "", time.Minute}, {403, "300", 5 * time.Minute}, {429, "1", time.Minute}, {429, "999999", time.Hour},
+		{502, "", 0},
+	} {
+		repo := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", tt.retryAfter)
+			respond(w, tt.code, `{"message":"slow down"}`)
+		})
+		if got := RetryAfter(Post(t.Context(), repo, Status{Commit: "abc", State: Success})); got != tt.want {
+			t.Errorf("%d with %q: got %s, want %s", tt.code, tt.retryAfter, got, tt.want)
+		}
+	}
 }

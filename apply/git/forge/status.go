@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -50,6 +51,7 @@ type refusal struct {
 	code        int
 	message     string // empty unless an API has responded
 	rateLimited bool
+	wait        time.Duration // that the forge asks for
 }
 
 func (e *refusal) Error() string {
@@ -83,11 +85,28 @@ func (e *refusal) relevance() int {
 // Temporary reports whether a call to Post that failed with err may succeed later with the same arguments.
 func Temporary(err error) bool {
 	if e, ok := errors.AsType[*refusal](err); ok {
-		// GitLab responds with a conflict while it updates another status of the commit.
-		return e.rateLimited || e.code == http.StatusConflict || e.code >= http.StatusInternalServerError
+		return e.isBusy() || e.mayBeRateLimit()
 	}
 	_, ok := errors.AsType[*url.Error](err)
 	return ok
+}
+
+// isBusy includes the conflict with which GitLab responds while it updates another status of the commit.
+func (e *refusal) isBusy() bool {
+	return e.rateLimited || e.code == http.StatusConflict || e.code >= http.StatusInternalServerError
+}
+
+// mayBeRateLimit includes GitHub's secondary limit, which only its text tells from a missing permission.
+func (e *refusal) mayBeRateLimit() bool {
+	return e.rateLimited || (e.code == http.StatusForbidden && e.message != "")
+}
+
+// RetryAfter returns the least time until Post may be called again after err. GitHub may ban a client that is earlier.
+func RetryAfter(err error) time.Duration {
+	if e, ok := errors.AsType[*refusal](err); ok && e.mayBeRateLimit() {
+		return min(max(e.wait, time.Minute), time.Hour)
+	}
+	return 0
 }
 
 // Post sets the status of a commit. Posting the same status again succeeds.
@@ -106,7 +125,7 @@ func Post(ctx context.Context, repo Repository, status Status) error {
 	for _, e := range endpoints {
 		err := c.post(ctx, e, status)
 		refused, ok := errors.AsType[*refusal](err)
-		if !ok || Temporary(err) {
+		if !ok || refused.isBusy() {
 			return err
 		}
 		if best == nil || refused.relevance() >= best.relevance() {
@@ -199,6 +218,11 @@ func (c *client) refusalOf(res *http.Response, body *json.Decoder) *refusal {
 	// GitHub reports its rate limits with 403 too.
 	exhausted := res.Header.Get("Retry-After") != "" || res.Header.Get("X-RateLimit-Remaining") == "0"
 	e := &refusal{code: res.StatusCode, rateLimited: exhausted || res.StatusCode == http.StatusTooManyRequests}
+	if seconds, err := strconv.ParseInt(res.Header.Get("Retry-After"), 10, 32); err == nil {
+		e.wait = time.Duration(seconds) * time.Second
+	} else if reset, err := strconv.ParseInt(res.Header.Get("X-RateLimit-Reset"), 10, 64); err == nil && exhausted {
+		e.wait = time.Until(time.Unix(reset, 0))
+	}
 
 	var reason struct{ Message, Error any } // GitLab's message may be an object
 	if body.Decode(&reason) != nil {

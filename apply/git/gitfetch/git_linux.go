@@ -118,7 +118,8 @@ func (g git) run(args ...string) (string, error) {
 	}
 	if isFull() {
 		return "", rejectf("the download exceeds %d MiB or %d files; use a smaller directory, or enable partial "+
-			"clones on the server (uploadpack.allowFilter)", maxDownload>>20, MaxFiles)
+			"clones on the server (uploadpack.allowFilter and uploadpack.allowAnySHA1InWant)",
+			maxDownload>>20, MaxFiles)
 	}
 
 	message := strings.Join(strings.Fields(stderr.String()), " ")
@@ -134,7 +135,13 @@ func (g git) run(args ...string) (string, error) {
 // head returns the commit of a branch.
 func (g git) head(branch string) (string, error) {
 	ref := "refs/heads/" + branch
-	out, err := g.run("ls-remote", "--heads", "--", g.remote.URL, ref)
+
+	// Git 2.46 has deprecated --heads for --branches. Without either, a forge also sends all tags and pull requests.
+	onlyBranches := "--branches"
+	if _, err := g.run("ls-remote", onlyBranches, "--get-url", "--", g.remote.URL); err != nil { // contacts no server
+		onlyBranches = "--heads"
+	}
+	out, err := g.run("ls-remote", onlyBranches, "--", g.remote.URL, ref)
 	if err != nil {
 		return "", err
 	}
@@ -177,13 +184,13 @@ func (g git) checkOut(commit, dir, knownTree string) (string, error) {
 
 // fetchTrees downloads the directories of a commit, and its files only if the server cannot omit them.
 func (g git) fetchTrees(commit string) error {
-	create := []string{"init", "--quiet", "--template="}
+	format := "sha1" // the default depends on the version of git
 	if len(commit) == 64 {
-		create = append(create, "--object-format=sha256")
+		format = "sha256"
 	}
 
 	for _, args := range [][]string{
-		create,
+		{"init", "--quiet", "--template=", "--object-format=" + format},
 		{"remote", "add", "--", "origin", g.remote.URL},
 		{"fetch", "--quiet", "--depth=1", "--filter=blob:none", "--no-tags", "origin", commit},
 	} {
