@@ -34,7 +34,7 @@ policies of all rules that it meets. A login that meets no rule is refused.
 A rule for pipelines must have the claim repository_id (GitHub) or project_id (GitLab).
 Pull requests match only a rule that names their event_name or pipeline_source.`,
 		Example: "  drover sso allow company --group dev --policy developer@shop\n" +
-			"  drover sso allow company --email ann@example.com --policy management\n" +
+			"  drover sso allow company --email ann@example.com --policy viewer\n" +
 			"  drover sso allow ci --claim repository_id=456789 --claim ref=refs/heads/main --policy ci@shop",
 	}
 	return withRule(a, cmd, "grant", func(ctx context.Context, c *api.Client, issuer string, r state.SSORule) error {
