@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/state"
@@ -9,9 +10,9 @@ import (
 // Pin modes control whether a job's image tags are resolved to digests when the job is registered or planned.
 const (
 	PinAuto     = "auto"     // PinJobs resolves all tags, and a registration those of imported images
-	PinRequired = "required" // a tag that cannot be resolved is an error
+	PinRequired = "required" // a tag that cannot be resolved is an error even in a job without digests
 	PinOff      = "off"      // no tags are resolved
-	PinKeep     = "keep"     // like PinAuto, but a tag that the stored job has keeps its digest
+	PinKeep     = "keep"     // a tag that the stored job has keeps its digest, and PinJobs requires one for the others
 )
 
 // ImagePin is one image of a job whose tag was replaced by a digest.
@@ -21,7 +22,7 @@ type ImagePin struct {
 	Image     string // as written in the job
 	Digest    string
 	Imported  bool // resolved from an imported image instead of a registry
-	Kept      bool `json:",omitempty"` // taken from the stored job, because the tag could not be resolved
+	Kept      bool `json:",omitempty"` // the tag could not be resolved, and its unchanged pod keeps the digest
 	Mirrored  bool `json:",omitempty"` // resolved by a mirror, because the registry failed
 	Unchanged bool `json:",omitempty"` // taken from a stored job, because of PinKeep or Job.TriedImages
 }
@@ -29,6 +30,13 @@ type ImagePin struct {
 // KeepsImages reports whether a node can store imported images.
 func KeepsImages(n *state.Node) bool {
 	return n.Drivers["containerd"].Healthy || n.Drivers["fake"].Healthy
+}
+
+// NamesDigest reports whether a task of a job has an image with a digest.
+func NamesDigest(job *state.Job) bool {
+	return slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool {
+		return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return t.ImageDigest() != "" })
+	})
 }
 
 // PinImages appends the digests that resolve returns to the job's image tags, so that app:1 becomes app:1@sha256:…. It

@@ -106,6 +106,8 @@ type ImageAnswer struct {
 	Inspected bool   `json:",omitempty"`
 	// Built is when the image was built, in seconds since the Unix epoch, or 0. It accompanies Volumes.
 	Built int64 `json:",omitempty"`
+	// Manifests lists the entries of the index as ARCHITECTURE=DIGEST, with spaces between. It accompanies Platforms.
+	Manifests string `json:",omitempty"`
 }
 
 // VolumePaths returns the entries of Volumes.

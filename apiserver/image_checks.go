@@ -46,7 +46,7 @@ func listOutdated(c *call) ([]state.NewerImage, error) {
 
 	ctx, cancel := context.WithTimeout(c.ctx, pinTimeout)
 	defer cancel()
-	results := c.s.ownResolver(ctx, snap).Check(ctx, uses)
+	results := c.s.findNewer(ctx, c.s.ownResolver(ctx, snap), uses)
 	if err := c.s.recordResults(c.ctx, results); err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (s *Server) checkTags(ctx context.Context, namespace string, selects func(i
 	snap := s.b.State.Snapshot()
 	uses := images.FollowedIn(snap, namespace)
 	selected := slices.Collect(filtered(slices.Values(uses), selects))
-	if err := s.recordResults(ctx, s.ownResolver(ctx, snap).Check(ctx, selected)); err != nil {
+	if err := s.recordResults(ctx, s.findNewer(ctx, s.ownResolver(ctx, snap), selected)); err != nil {
 		return err
 	}
 

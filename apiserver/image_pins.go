@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/images/pinning"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
@@ -95,6 +96,16 @@ func (s *Server) ownResolver(ctx context.Context, snap *state.Snapshot) *pinning
 		}
 		return nil
 	})
+}
+
+// findNewer looks for newer builds of pinned images.
+func (s *Server) findNewer(ctx context.Context, r *pinning.Resolver, uses []images.Use) []images.CheckResult {
+	results := r.Check(ctx, uses)
+
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	r.MarkSameBuilds(ctx, &s.platforms, time.Now(), results)
+	return results
 }
 
 // authVariables returns a function that reads the variables of auth blocks. It audits each once, because a request can

@@ -53,10 +53,10 @@ func planImageUpdate(c *call) (*api.JobPlanResponse, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, pinTimeout-describeTimeout)
 	defer cancel()
 	out := &api.JobPlanResponse{}
-	for _, r := range c.resolver(ctx, snap, c.authVariables(snap, nil)).Check(ctx, uses) {
+	for _, r := range c.s.findNewer(ctx, c.resolver(ctx, snap, c.authVariables(snap, nil)), uses) {
 		if r.Error != "" {
 			out.Warnings = append(out.Warnings, fmt.Sprintf("image %s could not be checked: %s", r.Image, r.Error))
-		} else if r.Newest != r.Digest {
+		} else if r.Newest != r.Digest && !r.SameBuild {
 			out.Pins = append(out.Pins, pinOf(r.Use, r.Newest))
 		}
 	}

@@ -26,6 +26,7 @@ type CheckResult struct {
 	Use
 	Newest, Error string
 	CutOff        bool // the check ran out of time, which need not be a fault of this registry
+	SameBuild     bool // Newest has the same images as Digest for the cluster's architectures
 }
 
 // RecordChecks returns the rows that change with the results of a check at a cluster time. The results must cover all
@@ -67,7 +68,7 @@ func withResults(row state.ImageCheck, results []CheckResult, now int64) state.I
 	row.Error, row.FailingSince = "", 0
 	row.Older, row.Refusals = nil, nil
 	for _, r := range results {
-		if r.Digest == row.Digest {
+		if r.Digest == row.Digest || r.SameBuild {
 			continue
 		}
 		row.Older = append(row.Older, r.Digest)

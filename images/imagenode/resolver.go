@@ -152,7 +152,7 @@ func (r Resolver) describe(ctx context.Context, q api.ImageQuestion) api.ImageAn
 	out := answerFor(err)
 	out.Image, out.Platforms, out.Indexed = q.Image, strings.Join(img.Platforms, ","), img.Indexed
 	out.Volumes, out.Inspected = strings.Join(img.Volumes, "\n"), img.Inspected
-	out.Built = img.Built
+	out.Built, out.Manifests = img.Built, strings.Join(img.Manifests, " ")
 	return out
 }
 

@@ -10,7 +10,8 @@ import (
 // KeptDigest returns the digest that a task of j keeps with api.PinKeep, because the stored job has its tag. The digest
 // is "" if that job runs the tag without one, since pinning it would restart the task.
 //
-// The last stable version counts too, so that undoing a failed change of a tag returns to the build that has worked.
+// Earlier versions count too, so that undoing a change of a tag returns to the build that has worked. Those that have
+// failed do not, because their tag may have been fixed since.
 func KeptDigest(snap *state.Snapshot, j *state.Job, task *state.Task) (digest string, keeps bool) {
 	stored := snap.Job(j.Namespace, j.ID)
 	if stored == nil {
@@ -20,8 +21,21 @@ func KeptDigest(snap *state.Snapshot, j *state.Job, task *state.Task) (digest st
 	if digest, keeps = digestIn(stored, j, task); keeps {
 		return digest, true
 	}
-	if stable := snap.StableVersion(stored, ""); stable != nil {
-		return digestIn(stable, j, task)
+
+	_, wanted := imageOf(task)
+	stable := snap.StableVersion(stored, "")
+	for _, v := range snap.JobVersions(j.Namespace, j.ID) {
+		isStable := stable != nil && v.Version == stable.Version
+		wasDeployed := v.StartsRuns() || (v.Rollout != nil && v.Rollout.Status == state.RolloutSuccessful)
+		if v.CreateIndex != stored.CreateIndex || (!isStable && !wasDeployed) {
+			continue
+		}
+
+		digest, _ = digestIn(v, j, task)
+		isRemovedImport := snap.FindImage(wanted) != nil && snap.Image(digest) == nil
+		if digest != "" && (isStable || !isRemovedImport) {
+			return digest, true
+		}
 	}
 	return "", false
 }

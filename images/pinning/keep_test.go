@@ -52,3 +52,22 @@ func TestKeep(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepReturnsToADeployedBuild(t *testing.T) {
+	for status, want := range map[string]string{state.RolloutSuccessful: digest("0"), state.RolloutFailed: digest("1")} {
+		s := newSubmission(t)
+		s.Pin, s.answer.Digest = api.PinKeep, digest("1")
+
+		old := s.cluster.Job
+		old.Rollout = &state.Rollout{Status: status}
+		s.cluster.Delete(old)
+		next := s.cluster.AddJob(old.ID)
+		next.Version, next.JobModifyIndex = old.Version+1, old.JobModifyIndex+10
+		next.TaskGroups[0].Tasks[0].Config = map[string]any{"image": image + "2@" + digest("2")}
+		next.Rollout = &state.Rollout{Status: state.RolloutSuccessful}
+
+		if _, err := s.pin(t); err != nil || s.task.ImageDigest() != want {
+			t.Errorf("%s: got %v, %v; want %s", status, s.task.Config["image"], err, want)
+		}
+	}
+}

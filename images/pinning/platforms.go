@@ -25,6 +25,8 @@ const (
 	maxPlatformBytes = 1024
 	// maxVolumeBytes limits the VOLUME directories that are remembered for each image.
 	maxVolumeBytes = 4096
+	// maxManifestBytes limits the entries of an index that are remembered for each image.
+	maxManifestBytes = 4096
 )
 
 // PlatformCache remembers the registries' answers, because Docker Hub counts each as a pull. It is safe for concurrent
@@ -40,7 +42,7 @@ type cacheKey struct{ namespace, digest string }
 type cachedAnswer struct {
 	state.ImagePlatforms
 	at     time.Time
-	answer api.ImageAnswer // only Volumes, Inspected and Built
+	answer api.ImageAnswer // only Volumes, Inspected, Built and Manifests
 }
 
 func (c *PlatformCache) get(key cacheKey, now time.Time) (_ state.ImagePlatforms, ok bool) {
@@ -54,6 +56,9 @@ func (c *PlatformCache) put(key cacheKey, answer api.ImageAnswer, now time.Time)
 	a := cachedAnswer{ImagePlatforms: state.ImagePlatforms{Digest: key.digest, Indexed: answer.Indexed}, at: now}
 	if len(answer.Volumes) <= maxVolumeBytes {
 		a.answer = api.ImageAnswer{Volumes: answer.Volumes, Inspected: answer.Inspected, Built: answer.Built}
+	}
+	if len(answer.Manifests) <= maxManifestBytes {
+		a.answer.Manifests = answer.Manifests
 	}
 
 	isPlain := strings.Trim(answer.Platforms, "abcdefghijklmnopqrstuvwxyz0123456789/,._-") == ""

@@ -63,7 +63,7 @@ type tag struct {
 // Pin writes digests into the jobs of a request, and returns them.
 func (r *Resolver) Pin(ctx context.Context, req *api.JobPinRequest) (*api.JobPinResponse, error) {
 	if r.paused() {
-		// No new job can obtain a variable. This is not an error, because unchanged jobs are accepted.
+		// No new job can obtain a variable. Tags that need none are still resolved, for unchanged jobs.
 		r.Variable = func(string, string) map[string]string { return nil }
 	}
 
@@ -220,13 +220,16 @@ func (r *Resolver) decide(
 
 		digest, hasTag := storedDigest(stored, x.ImagePin)
 		x.Digest, x.Kept = digest, true
-		// A request for one task asks for the tag's current build, so it must not succeed with the one that runs.
-		keepsBuild := req.Task != "" && hasTag
-		switch denied := q.answer.Code != "" && !q.incomplete; {
-		case denied, req.Pin == api.PinRequired, keepsBuild:
-			return nil, nil, api.NewError(api.CodeInvalid, q.remedy(x.Digest),
+		if denied := q.answer.Code != "" && !q.incomplete; denied || !r.mayStayUnresolved(req, j, x, hasTag) {
+			refusal := api.NewError(api.CodeInvalid, q.remedy(x.Digest),
 				"job %q: cannot resolve the digest of image %s: %s", j.ID, q.image, q.reason())
-		case x.Digest != "":
+			if !denied {
+				refusal.Cause = cause.Unresolved
+			}
+			return nil, nil, refusal
+		}
+
+		if x.Digest != "" {
 			pins = append(pins, x.ImagePin)
 		}
 		warnings = append(warnings, q.warning(x.Digest))
@@ -234,6 +237,28 @@ func (r *Resolver) decide(
 
 	api.ApplyPins(j, pins)
 	return pins, warnings, nil
+}
+
+// mayStayUnresolved reports whether a job can be submitted although a registry has not settled a tag. x has the digest
+// of the stored job, if any, and hasTag is as for storedDigest. The submission must neither pass an old build off as
+// the tag's, nor take the digests from a job that has them.
+func (r *Resolver) mayStayUnresolved(req *api.JobPinRequest, j *state.Job, x tag, hasTag bool) bool {
+	_, podKeepsBuild := PodDigest(r.Snapshot, j, j.Group(x.TaskGroup).Task(x.Task))
+	onlyNodesCanAsk := x.query.incomplete && !x.query.withheld && x.query.answer.Code != ""
+
+	switch {
+	case req.Pin == api.PinRequired, req.Task != "" && hasTag: // a request for one task asks for the current build
+		return false
+	case x.Digest != "":
+		return podKeepsBuild
+	case hasTag, onlyNodesCanAsk:
+		return true
+	}
+
+	// A first run needs no registry: its nodes may have the image, or it may be imported later. With PinKeep, no later
+	// submission would pin the tag.
+	stored := r.Snapshot.Job(j.Namespace, j.ID)
+	return req.Pin != api.PinKeep && (stored == nil || !api.NamesDigest(stored))
 }
 
 // storedDigest returns the digest to which a stored job, which may be nil, has pinned the same tag. It prefers that of
@@ -292,7 +317,7 @@ func (q *query) loginCommand() string {
 func (q *query) remedy(stored string) string {
 	otherwise := "; use `drover image import` for an image that is in no registry, or --no-pin to keep the tag"
 	if stored != "" {
-		otherwise = "; to keep the current build, name it " + q.image + "@" + stored
+		otherwise = "; to keep the current build, use --pin=keep or name it " + q.image + "@" + stored
 	}
 
 	switch {

@@ -74,6 +74,8 @@ func (s *submission) setPassword(password string) {
 
 func (s *submission) deploy() { s.Group, s.Task = s.Jobs[0].TaskGroups[0].Name, s.task.Name }
 
+func (s *submission) rename() { s.Jobs[0].ID = "other" }
+
 func (s *submission) deployUnpinned() {
 	s.deploy()
 	s.cluster.Job.TaskGroups[0].Tasks[0].Config["image"] = image
@@ -92,17 +94,30 @@ func TestOutcomes(t *testing.T) {
 		"refused":           {func(s *submission) { s.answer.Code = api.CodeForbidden }, failed, 0},
 		"off":               {func(s *submission) { s.Pin = api.PinOff }, image, 0},
 		"other task":        {func(s *submission) { s.Task = "other" }, image, 0},
-		"outage":            {func(*submission) {}, kept, 1},
-		"outage, required":  {func(s *submission) { s.Pin = api.PinRequired }, failed, 0},
-		"outage, unchanged": {func(s *submission) { s.task.Env = nil }, kept, 1},
-		"outage, new tag":   {func(s *submission) { s.task.Config["image"] = image + "2" }, image + "2", 1},
+		"outage":            {func(*submission) {}, failed, 0},
+		"outage, unchanged": {func(s *submission) { s.task.Env = nil }, failed, 0},
+		"outage, new tag":   {func(s *submission) { s.task.Config["image"] = image + "2" }, failed, 0},
+		"outage, kept":      {func(s *submission) { s.Pin = api.PinKeep }, kept, 0},
+
+		"outage, first run":           {(*submission).rename, image, 1},
+		"outage, first run, required": {func(s *submission) { s.rename(); s.Pin = api.PinRequired }, failed, 0},
+		"outage, first run from Git":  {func(s *submission) { s.rename(); s.Pin = api.PinKeep }, failed, 0},
+		"outage, unpinned tag beside a digest": {func(s *submission) {
+			g := &s.cluster.Job.TaskGroups[0]
+			g.Tasks = append(g.Tasks, g.Tasks[0])
+			g.Tasks[1].Name, g.Tasks[1].Config = "other", map[string]any{"image": image + "2"}
+			s.task.Config["image"] = image + "2"
+		}, image + "2", 1},
+		"outage, new tag of a job without digests": {func(s *submission) {
+			s.cluster.Job.TaskGroups[0].Tasks[0].Config["image"] = image + "2"
+		}, image, 1},
 
 		"outage, deploy":                    {(*submission).deploy, failed, 0},
 		"outage, deploy of an unpinned tag": {(*submission).deployUnpinned, failed, 0},
 		"outage, deploy of a new tag": {func(s *submission) {
 			s.deploy()
 			s.task.Config["image"] = image + "2"
-		}, image + "2", 1},
+		}, failed, 0},
 		"from a mirror": {func(s *submission) {
 			s.answer = api.ImageAnswer{Digest: digest("1"), RegistryError: "503"}
 		}, image + "@" + digest("1"), 1},
@@ -112,7 +127,11 @@ func TestOutcomes(t *testing.T) {
 		"refused without the node's password": {func(s *submission) {
 			s.setPassword("${FROM_NODE}")
 			s.answer.Code = api.CodeForbidden
-		}, kept, 1},
+		}, failed, 0},
+		"new tag that only the node can resolve": {func(s *submission) {
+			s.setPassword("${FROM_NODE}")
+			s.Pin, s.answer.Code, s.task.Config["image"] = api.PinKeep, api.CodeForbidden, image+"2"
+		}, image + "2", 1},
 	} {
 		s := newSubmission(t)
 		s.task.Env = map[string]string{"RELEASE": "2"}
@@ -182,6 +201,7 @@ func TestCredentials(t *testing.T) {
 func TestNoVariableIsSentWhileRegistrationIsPaused(t *testing.T) {
 	s := newSubmission(t)
 	s.paused = true
+	s.rename()
 	s.setPassword("${secret.a.password}")
 	s.task.Templates = []state.Template{secretBlock("a", `{{ droverSecretEnv "a" true "a" }}`)}
 
@@ -201,6 +221,7 @@ func secretBlock(label, text string) state.Template {
 func TestCredentialsWithoutExpandEnv(t *testing.T) {
 	for password, want := range map[string]string{"${A}": "${A}", "${env.A}": "a", "e${U+0301}": "for ghcr.io"} {
 		s := newSubmission(t)
+		s.answer.Digest = digest("1")
 		s.task.ExpandEnv, s.task.Env = new(false), map[string]string{"A": "a"}
 		s.setPassword(password)
 		if _, err := s.pin(t); err != nil || s.sent[0] != want {
@@ -238,6 +259,7 @@ func TestPendingLogin(t *testing.T) {
 		"other namespace": {func(s *submission) { s.Logins[0].Namespace = "other" }, false},
 	} {
 		s := newSubmission(t)
+		s.answer.Digest = digest("1")
 		login := api.RegistryCredentials{Username: "ci", Password: "pending"}
 		s.Logins = []api.PendingLogin{{Namespace: "default", Host: "ghcr.io", RegistryCredentials: login}}
 		tt.change(s)

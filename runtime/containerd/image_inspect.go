@@ -26,6 +26,7 @@ var _ runtime.VolumeInspector = (*Driver)(nil)
 type RemoteImage struct {
 	Platforms []string // nil if the image does not state them all
 	Indexed   bool     // the image has an index
+	Manifests []string // see images.RemoteManifests
 	Volumes   []string // its VOLUME directories
 	Built     int64    // in seconds since the Unix epoch; 0 if the image does not say
 	Inspected bool     // Volumes could be read
@@ -58,6 +59,10 @@ func (c PullConfig) InspectImage(ctx context.Context, config map[string]any) (Re
 	once := onceFetcher{registryFetcher{fetcher}, map[digest.Digest][]byte{}}
 	img := RemoteImage{Indexed: c8dimages.IsIndexType(root.MediaType)}
 	if img.Platforms, err = images.RemotePlatforms(ctx, once, root); err != nil {
+		return img, err
+	}
+
+	if img.Manifests, err = images.RemoteManifests(ctx, once, root); err != nil {
 		return img, err
 	}
 

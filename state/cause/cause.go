@@ -90,6 +90,9 @@ const (
 	Untrusted   Code = "untrusted" // its certificate cannot be verified
 )
 
+// Unresolved marks the refusal of a job with a tag for which its registry gave neither a digest nor a denial.
+const Unresolved Code = "unresolved"
+
 // Why the connection of a check is refused.
 const (
 	NotListening     Code = "not_listening" // the task may still be starting

@@ -48,6 +48,23 @@ func RemotePlatforms(ctx context.Context, f remotes.Fetcher, root ocispec.Descri
 	return sortedStrings(names), nil
 }
 
+// RemoteManifests returns the entries of an image's index as ARCHITECTURE=DIGEST, or nil if it has no index or does not
+// state all platforms.
+func RemoteManifests(ctx context.Context, f remotes.Fetcher, root ocispec.Descriptor) (entries []string, err error) {
+	var index ocispec.Index
+	if err := fetchJSON(ctx, f, root, &index); err != nil {
+		return nil, err
+	}
+
+	for _, m := range index.Manifests {
+		if m.Platform == nil || m.Platform.Architecture == "" {
+			return nil, nil
+		}
+		entries = append(entries, platforms.Normalize(*m.Platform).Architecture+"="+m.Digest.String())
+	}
+	return sortedStrings(entries), nil
+}
+
 // fetchJSON downloads, verifies and decodes a small blob.
 func fetchJSON(ctx context.Context, f remotes.Fetcher, desc ocispec.Descriptor, into any) error {
 	if err := CheckDescriptor(desc); err != nil {
