@@ -46,7 +46,7 @@ type StackSourceView struct {
 	Namespace string
 	Name      string
 	Settings  state.SourceSettings // only management sees the values of --var
-	Paused    string               `json:",omitempty"` // "user" or "restore"
+	Paused    string               `json:",omitempty"` // by a "user", "restore", "revert" or "plan"
 
 	Result string   // of LastRun: "waiting", "rejected", "deploying", "deployed", "failed" or "replaced"
 	Reason string   `json:",omitempty"` // explains Result
@@ -155,7 +155,7 @@ func (c *Client) PauseStack(ctx context.Context, name string, w WriteOptions) (*
 	return writeInto[WriteResponse](ctx, c, "stack.pause", name, w, nil, nil)
 }
 
-// ResumeStack undoes PauseStack.
+// ResumeStack ends the pause of a stack's Git source. If it waits with a plan, that confirms the plan.
 func (c *Client) ResumeStack(ctx context.Context, name string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "stack.resume", name, w, nil, nil)
 }

@@ -45,6 +45,8 @@ func (c *call) updateJob(
 			return nil, err
 		}
 
+		cmd.PausesSource = c.rt.Name == "job.revert" && snap.PausedByRevert(old.Namespace, old.Stack) != nil
+
 		res, err := propose[state.RegisterJobResult](c, cmd)
 		if errors.Is(err, state.ErrIndexMismatch) && try < maxUpdateAttempts {
 			continue
@@ -224,8 +226,12 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 		}
 
 		j, notes, err := revertedSpec(snap, old, req.JobVersion)
-		warnings = notes
-		return j, err
+		if err != nil {
+			return nil, err
+		}
+		warnings = append(notes, sourceNotices(snap, old.Namespace, old.Stack)...)
+		target := state.StackJob{ID: old.ID, Version: req.JobVersion}
+		return j, apply.CheckRevertHasEffect(snap, old.Namespace, target)
 	})
 	if err != nil {
 		return nil, err

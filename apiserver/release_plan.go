@@ -55,27 +55,17 @@ func planRollback(c *call) (*appview.RollbackPlan, error) {
 
 // rollbackCommand returns the command that the revert's own route would commit, with its warnings.
 func (c *call) rollbackCommand(h *releaseHistory, to uint64) (cmd state.Command, warnings []string, err error) {
-	stack := c.id()
 	if h.stack != nil {
-		var r stackRevert
-		r, err = c.planStackRevert(h.snap, &api.StackRevertRequest{Version: to, SkipJobs: true})
-		cmd, warnings = r.cmd, r.warnings
-	} else {
-		old := h.snap.Job(h.namespace, c.id())
-		var spec *state.Job
-		if spec, warnings, err = revertedSpec(h.snap, old, to); err == nil {
-			cmd, err = c.updateCommand(h.snap, old, spec, nil)
-		}
-		stack = old.Stack
+		r, err := c.planStackRevert(h.snap, &api.StackRevertRequest{Version: to, SkipJobs: true})
+		return r.cmd, r.warnings, err
 	}
 
-	if src := h.snap.StackSource(h.namespace, stack); src != nil && src.Paused == "" {
-		warnings = append(warnings, "this application follows Git, so the next commit to its directory, or a sync, "+
-			"replaces the rollback; to prevent that, pause it")
-	} else if src != nil {
-		warnings = append(warnings, "Git is paused; once it is resumed, a newer commit or a sync replaces the rollback")
+	old := h.snap.Job(h.namespace, c.id())
+	spec, warnings, err := revertedSpec(h.snap, old, to)
+	if err == nil {
+		cmd, err = c.updateCommand(h.snap, old, spec, nil)
 	}
-	return cmd, warnings, err
+	return cmd, append(warnings, sourceNotices(h.snap, h.namespace, old.Stack)...), err
 }
 
 // addRollbackSteps adds how the scheduler would reach the jobs of after, and what it could not place.

@@ -52,6 +52,9 @@ func revertJobData(c *call, req *api.DataRevertRequest) (*api.DataRevertResponse
 			return nil, err
 		}
 		cmd, err := c.updateCommand(snap, old, spec, nil)
+		cmd.PausesSource = snap.PausedByRevert(old.Namespace, old.Stack) != nil
+		warnings = append(warnings, sourceNotices(snap, old.Namespace, old.Stack)...)
+
 		target := snap.JobVersion(old.Namespace, old.ID, *version)
 		revert.Target, revert.Base = target, target
 		if target.CreateIndex != old.CreateIndex {

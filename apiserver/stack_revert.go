@@ -3,6 +3,7 @@ package apiserver
 import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply"
+	"github.com/drover-io/drover/apply/git/stacksource"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
@@ -15,8 +16,14 @@ type stackRevert struct {
 }
 
 func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, error) {
-	r, err := c.planStackRevert(c.s.b.State.Snapshot(), req)
+	snap := c.s.b.State.Snapshot()
+	r, err := c.planStackRevert(snap, req)
 	if err != nil {
+		return nil, err
+	}
+
+	stopsNone := len(stacksource.CurrentJobs(snap, snap.Stack(r.cmd.Namespace, r.cmd.Name))) <= len(r.members)
+	if err := apply.CheckRevertHasEffect(snap, r.cmd.Namespace, r.members...); err != nil && stopsNone {
 		return nil, err
 	}
 	if _, err := c.commit(r.cmd); err != nil {
@@ -46,6 +53,8 @@ func (c *call) planStackRevert(snap *state.Snapshot, req *api.StackRevertRequest
 		}
 		r.warnings = append(r.warnings, stackRevertWarnings(snap, stored, job)...)
 	}
+
+	r.warnings = append(r.warnings, sourceNotices(snap, k.Namespace, k.Name)...)
 
 	r.cmd = state.RevertStack{
 		RequestID: c.requestID, Namespace: k.Namespace, Name: k.Name, Version: req.Version, Time: c.s.b.Now(),

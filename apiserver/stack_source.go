@@ -246,3 +246,16 @@ func overrideWarnings(snap *state.Snapshot, applied []state.JobKey) (warnings []
 	}
 	return warnings
 }
+
+// sourceNotices says what a revert in a stack means for its Git source, if it has one. snap precedes the revert.
+func sourceNotices(snap *state.Snapshot, namespace, stack string) []string {
+	switch src := snap.StackSource(namespace, stack); {
+	case src == nil:
+		return nil
+	case src.Paused == "" && snap.PausedByRevert(namespace, stack) == nil: // the upgrade is not finalized
+		return []string{fmt.Sprintf("stack %q follows Git, so the next commit to its directory undoes the revert; to "+
+			"prevent that, run %s", stack, wording.InlineCommand("stack pause", namespace, stack))}
+	}
+	return []string{fmt.Sprintf("the Git source of stack %q is paused, so that no commit undoes the revert; fix the "+
+		"repository, and then run %s", stack, wording.InlineCommand("stack resume", namespace, stack))}
+}

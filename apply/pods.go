@@ -154,3 +154,31 @@ func runAdvice(snap *state.Snapshot, v *state.Job) string {
 	}
 	return "use " + wording.InlineCommand("job revert", v.Namespace, v.ID, fmt.Sprint(v.Version))
 }
+
+// CheckRevertHasEffect refuses a revert to versions that differ from the current ones only in the values of their pods'
+// variables, such as Secrets. Versions do not store those, so the revert would succeed and change nothing.
+func CheckRevertHasEffect(snap *state.Snapshot, namespace string, targets ...state.StackJob) error {
+	var path string
+	for _, at := range targets {
+		current, target := snap.Job(namespace, at.ID), snap.JobVersion(namespace, at.ID, at.Version)
+		if current == nil || target == nil || current.Stop || !target.SpecEqual(current) {
+			return nil
+		}
+
+		for _, g := range target.TaskGroups {
+			for _, had := range target.PodVariables[g.Name] {
+				if has := current.PodVariable(g.Name, had.Path); has != nil && has.Revision != had.Revision {
+					path = had.Path
+				}
+			}
+		}
+	}
+
+	if path == "" {
+		return nil
+	}
+	remedy := "to restore them, see " + wording.InlineCommand("var history", namespace, path) + " and " +
+		wording.InlineCommand("var revert", namespace, path)
+	return api.NewError(api.CodeConflict, remedy,
+		"nothing was reverted because that version differs only in the values of variable %s", path)
+}

@@ -27,6 +27,8 @@ type RegisterJob struct {
 	Restore *SnapshotRestore `json:",omitempty"`
 	// Release is the version's record. Without one, a new version inherits it. From level 8 on.
 	Release *Release `json:",omitempty"`
+	// PausesSource marks a user's revert of a job whose stack follows Git. From level 8 on.
+	PausesSource bool `json:",omitempty"`
 }
 
 func (c RegisterJob) info() commandInfo {
@@ -46,6 +48,7 @@ func (c RegisterJob) info() commandInfo {
 			needs(feature.ImagePlatforms, c.Job.hasPlatforms()),
 			needs(feature.IngressOptions, c.Job.hasIngressOptions()),
 			needsRelease(c.Release),
+			needs(feature.SourcePauses, c.PausesSource),
 		)
 		s.object = "job " + c.Job.Namespace + "/" + c.Job.ID
 	}
@@ -208,6 +211,7 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 	}
 	t.putSubmission(res, c.Submission)
 	t.putRelease(res, c.Release)
+	c.pauseSource(t, old)
 	return c.restoreData(t, res)
 }
 

@@ -429,5 +429,6 @@ func (c RevertStack) apply(t *tx) (any, error) {
 	if c.Restore != nil {
 		t.postponeStops(removed)
 	}
+	t.pauseReverted(c.Namespace, c.Name)
 	return Done{Index: t.index}, nil
 }

@@ -17,12 +17,14 @@ type StackSource struct {
 	Settings  SourceSettings
 	Sealed    []byte // the credentials, encrypted like a variable
 	DataKey   string // ID of the DataKey that decrypts Sealed
-	Paused    string `json:",omitempty"` // "", SourcePausedByUser or SourcePausedByRestore
+	Paused    string `json:",omitempty"` // "", or one of the SourcePausedBy constants
 
 	// SettingsIndex is the Raft index of the last change to the fields above. A run that began earlier is rejected.
 	SettingsIndex uint64
 	// InputIndex is the Raft index of the last change to a setting that affects what apply does.
 	InputIndex uint64
+	// Confirmed is set once a user has resumed the source after its plan, or a run has applied. From level 8 on.
+	Confirmed bool `json:",omitempty"`
 
 	// The leader writes these fields.
 	LastRun *SourceRun     `json:",omitempty"`
@@ -38,7 +40,33 @@ type StackSource struct {
 const (
 	SourcePausedByUser    = "user"
 	SourcePausedByRestore = "restore"
+	SourcePausedByRevert  = "revert" // from level 8 on
+	SourcePausedByPlan    = "plan"   // LastRun has the plan, which resuming confirms; from level 8 on
 )
+
+// NeedsConfirmation reports whether the next run of a source may change what exists only after a user has seen its
+// plan. A repository lacks the ignored files and the flags with which the stack was applied before.
+func (s *Snapshot) NeedsConfirmation(src *StackSource) bool {
+	hasApplied := src.Applied != nil || (src.LastRun != nil && src.LastRun.Applied)
+	return s.Level() >= feature.SourcePauses && !src.Confirmed && !hasApplied
+}
+
+// PausedByRevert returns the source that reverting a stack, or one of its jobs, would pause. It may be nil.
+func (s *Snapshot) PausedByRevert(namespace, stack string) *StackSource {
+	if src := s.StackSource(namespace, stack); src != nil && src.Paused == "" && s.Level() >= feature.SourcePauses {
+		return src
+	}
+	return nil
+}
+
+// pauseReverted keeps the next change of the repository from deploying what a user has just reverted.
+func (t *tx) pauseReverted(namespace, stack string) {
+	if src := t.next.PausedByRevert(namespace, stack); src != nil {
+		row := *src
+		row.Paused, row.SettingsIndex, row.Failure = SourcePausedByRevert, t.index, nil
+		t.putSource(&row)
+	}
+}
 
 // SourceSettings are the settings of a StackSource that are not secret.
 type SourceSettings struct {
@@ -59,7 +87,7 @@ type SourceSettings struct {
 }
 
 // SourceRun is an attempt to apply a commit. The leader runs apply again only if Tree, EnvIndex or InputIndex would
-// differ, or on request.
+// differ, if the run was not Applied, or on request.
 type SourceRun struct {
 	ID         string
 	Commit     string
@@ -78,7 +106,7 @@ type SourceRun struct {
 // SourceFailure is an error that the leader retries, such as an unreachable Git server.
 type SourceFailure struct {
 	Since  int64  // cluster time of the first failed attempt
-	Commit string `json:",omitempty"` // the commit that could not be applied; "" if fetching failed
+	Commit string `json:",omitempty"` // that could not be applied; only in a failure that 0.7.0 has stored
 	Error  string
 }
 
@@ -151,7 +179,8 @@ func (t *tx) editSource(namespace, name string) (*StackSource, error) {
 	return new(*old), nil
 }
 
-// PutStackSource creates a source, or replaces its settings and credentials. A paused source stays paused.
+// PutStackSource creates a source, or replaces its settings and credentials. A paused source stays paused, but one
+// that waits with a plan makes another.
 type PutStackSource struct {
 	RequestID       string
 	Namespace, Name string
@@ -212,6 +241,9 @@ func (c PutStackSource) apply(t *tx) (any, error) {
 	if row.Report != nil && row.Report.Error != "" { // the forge may accept the new token
 		row.Report = nil
 	}
+	if row.Paused == SourcePausedByPlan {
+		row.Paused, row.LastRun = "", nil
+	}
 	t.putSource(&row)
 	t.ensureNamespace(c.Namespace)
 	return Done{Index: t.index}, nil
@@ -243,6 +275,9 @@ func (c PauseStackSource) apply(t *tx) (any, error) {
 	paused := SourcePausedByUser
 	if c.Resume {
 		paused = ""
+	}
+	if c.Resume && row.Paused == SourcePausedByPlan {
+		row.Confirmed, row.LastRun = true, nil
 	}
 	if row.Paused != paused {
 		row.Paused, row.SettingsIndex, row.Failure = paused, t.index, nil
@@ -285,10 +320,13 @@ type RecordStackSource struct {
 	Run     *SourceRun     `json:",omitempty"`
 	Failure *SourceFailure `json:",omitempty"` // an empty one ends the failure, as does a Run
 	Report  *SourceReport  `json:",omitempty"`
+
+	Planned bool `json:",omitempty"` // Run has only made a plan, which pauses the source; from level 8 on
 }
 
 func (c RecordStackSource) info() commandInfo {
-	return commandInfo{kind: "RecordStackSource", level: feature.StackSources, at: c.Time, leader: true, term: c.Term}
+	level := max(feature.StackSources, needs(feature.SourcePauses, c.Planned))
+	return commandInfo{kind: "RecordStackSource", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c RecordStackSource) validate() error {
@@ -315,6 +353,10 @@ func (c RecordStackSource) apply(t *tx) (any, error) {
 		// The jobs may have been committed after apply gave up waiting for them.
 		run.Applied = run.Applied || (row.LastRun != nil && row.LastRun.ID == run.ID && row.LastRun.Applied)
 		row.LastRun, row.Failure = &run, nil
+		row.Confirmed = row.Confirmed || (run.Applied && t.next.Level() >= feature.SourcePauses)
+	}
+	if c.Planned {
+		row.Paused, row.SettingsIndex = SourcePausedByPlan, t.index
 	}
 	if c.Failure != nil {
 		row.Failure = c.Failure
@@ -412,5 +454,12 @@ func (s *Snapshot) keepSourceSettings(live *Snapshot) {
 			row.Settings.Policy = ""
 		}
 		tableOf[StackSource](s).insert(&row)
+	}
+}
+
+// pauseSource carries out RegisterJob.PausesSource. old is the job that the command replaces, or nil.
+func (c RegisterJob) pauseSource(t *tx, old *Job) {
+	if c.PausesSource && old != nil {
+		t.pauseReverted(old.Namespace, old.Stack)
 	}
 }

@@ -141,3 +141,59 @@ func TestRestoreKeepsTheAccessOfSources(t *testing.T) {
 		t.Errorf("the removed source is %+v, want its keys and no policy", removed)
 	}
 }
+
+func TestRevertPausesItsSource(t *testing.T) {
+	for name, revert := range map[string]Command{
+		"stack": RevertStack{Namespace: "default", Name: "shop"},
+		"job":   RegisterJob{Job: testJob("web", 1), PausesSource: true},
+	} {
+		h := newSourceStore(t)
+		h.must(h.sourceApply("a", 1))
+		h.must(h.sourceApply("b", 2))
+		running := h.sourceApply("c", 3).Source
+
+		h.must(revert)
+		if got := h.shopSource().Paused; got != SourcePausedByRevert {
+			t.Errorf("%s: the source is paused by %q", name, got)
+		}
+
+		// A run that began before the revert stays void.
+		h.must(PauseStackSource{Namespace: "default", Name: "shop", Resume: true})
+		late := h.sourceApply("c", 3)
+		late.Source = running
+		h.mustFail(late, ErrConflict)
+	}
+}
+
+func TestOnlyResumingConfirmsAPlan(t *testing.T) {
+	h := newSourceStore(t)
+	pause, resume := PauseStackSource{Namespace: "default", Name: "shop"}, PauseStackSource{
+		Namespace: "default", Name: "shop", Resume: true,
+	}
+	record := func(planned bool) {
+		h.must(RecordStackSource{
+			Term: h.snap().LeadTerm(), Namespace: "default", Name: "shop", SettingsIndex: h.shopSource().SettingsIndex,
+			Run: &SourceRun{ID: "a"}, Planned: planned,
+		})
+	}
+	want := func(paused string, unconfirmed bool) {
+		t.Helper()
+		if src := h.shopSource(); src.Paused != paused || h.snap().NeedsConfirmation(src) != unconfirmed {
+			t.Errorf("got %+v, want the pause %q and unconfirmed = %t", src, paused, unconfirmed)
+		}
+	}
+
+	h.must(pause)
+	h.must(resume)
+	want("", true)
+
+	record(true)
+	want(SourcePausedByPlan, true)
+	h.must(h.putSource("default", "shop", SourceSettings{}))
+	want("", true)
+
+	record(true)
+	h.must(resume)
+	record(false)
+	want("", false)
+}

@@ -36,9 +36,9 @@ type mockGit struct {
 	applies  []string // the job files
 	statuses []string // "COMMIT STATE"
 
-	result *gitapply.Result // replaces the outcome of apply, which then sends no jobs
+	result *gitapply.Result // replaces the outcome of apply, which then sends no jobs; a plan, until it is confirmed
 
-	// during is called before and after apply sends the jobs. An error is transient.
+	// during is called before and after apply sends the jobs. An error rejects the commit.
 	during func(ctx context.Context, run mockRun) error
 }
 
@@ -167,7 +167,7 @@ func (g *mockGit) apply(ctx context.Context, n *Node, req gitapply.Request) gita
 	var during func(context.Context, mockRun) error
 	var result *gitapply.Result
 	g.locked(func() { g.applies, during, result = append(g.applies, file), g.during, g.result })
-	if result != nil {
+	if result != nil && (result.Outcome != gitapply.Planned || req.Unconfirmed) {
 		return *result
 	}
 	if during == nil {
@@ -190,11 +190,8 @@ func (g *mockGit) apply(ctx context.Context, n *Node, req gitapply.Request) gita
 		err = during(ctx, run)
 	}
 
-	switch {
-	case errors.Is(err, api.ErrForbidden), errors.Is(err, api.ErrInvalid):
+	if err != nil {
 		return gitapply.Result{Outcome: gitapply.Rejected, Error: err.Error()}
-	case err != nil:
-		return gitapply.Result{Outcome: gitapply.Transient, Error: err.Error()}
 	}
 	return gitapply.Result{Outcome: gitapply.Applied, Output: "applied " + job.ID}
 }

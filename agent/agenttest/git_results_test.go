@@ -13,35 +13,32 @@ import (
 
 func (g *mockGit) setResult(res *gitapply.Result) { g.locked(func() { g.result = res }) }
 
-func TestGitCommitWaitsForAnUnavailableNode(t *testing.T) {
-	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
-		unplaced := &gitapply.Result{Outcome: gitapply.Rejected, Error: "fits on no node", Unplaced: true}
-		c.git.setResult(unplaced)
-		c.deploy("large", "rejected")
-
-		setEligibility := func(eligibility string) {
-			for n := range c.Leader().snapshot().Nodes() {
-				c.must(c.Leader().Root().SetEligibility(t.Context(), n.ID, eligibility, api.WriteOptions{}))
-			}
-		}
-		setEligibility(state.NodeIneligible)
-		c.git.setResult(&gitapply.Result{Outcome: gitapply.Rejected, Error: "unknown key\n  Remove it"})
-		c.deploy("invalid", "rejected")
-		c.expectHealth("Unknown key; Remove it.")
-
-		c.git.setResult(unplaced)
+func TestGitPlanWaitsForResume(t *testing.T) {
+	withFollowedStack(t, 3, func(t *testing.T, c *gitCluster) {
+		ctx, w := t.Context(), api.WriteOptions{}
+		c.must(c.client().UnfollowStack(ctx, "shop", w))
+		c.git.setResult(&gitapply.Result{Outcome: gitapply.Planned, Output: "the plan"})
 		two := c.git.push(shopFile("two"))
-		if _, err := c.sync(); err == nil || !strings.Contains(err.Error(), "fits on no node") {
-			t.Fatalf("sync returned %v", err)
+		c.follow("shop", api.StackFollowRequest{
+			URL: shopRepository, Policy: "developer", StatusToken: new("status-token"),
+		})
+
+		c.awaitResult(two, "waiting")
+		c.replaceLeader()
+		time.Sleep(twoPolls)
+		if run, err := c.sync(); err != nil || run.Applied || run.Output != "the plan" {
+			t.Errorf("sync returned %+v, %v", run, err)
 		}
-		setEligibility(state.NodeEligible)
-		c.git.setResult(nil)
-		c.awaitResult(two, "deployed")
+		c.expect("one", 0, 2)
+		c.expectHealth("warning shop is paused. Its first commit would change")
+
+		c.must(c.client().ResumeStack(ctx, "shop", w))
 		c.awaitStatuses(two, "pending success")
+		c.expect("two", 1, 3)
 	})
 }
 
-func TestGitCommitWaitsForARestore(t *testing.T) {
+func TestGitRevertWithDataPauses(t *testing.T) {
 	withSteadyNetwork(t, 1, 1, func(t *testing.T, l *releaseLog) {
 		c := &gitCluster{l.Cluster, &mockGit{}}
 		l.git = c.git.tools
@@ -61,11 +58,9 @@ func TestGitCommitWaitsForARestore(t *testing.T) {
 		c.awaitResult(first, "rejected")
 
 		l.mustRevertData("db")
-		two := c.git.push(shopFile("two"))
-		if run, err := c.sync(); err == nil {
-			t.Fatalf("the run %+v is final", run)
+		if paused := c.source().Paused; paused != state.SourcePausedByRevert {
+			t.Errorf("the source is paused by %q", paused)
 		}
-		c.awaitResult(two, "rejected")
 	})
 }
 
@@ -86,6 +81,8 @@ func TestGitRevertedCommitIsNotRecommended(t *testing.T) {
 		wantAdvice("stack sync")
 
 		c.must(c.client().RevertStack(t.Context(), "shop", 0, api.WriteOptions{}))
+		wantAdvice("stack status")
+		c.must(c.client().ResumeStack(t.Context(), "shop", api.WriteOptions{}))
 		wantAdvice("stack pause")
 	})
 }

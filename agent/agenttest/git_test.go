@@ -30,7 +30,13 @@ func TestGitRevertAndStopLastUntilTheNextChange(t *testing.T) {
 		c.expectHealth()
 
 		c.must(c.client().RevertStack(ctx, "shop", 0, w))
-		c.git.pushUnrelated()
+		c.git.push(shopFile("two") + "\n# comment")
+		time.Sleep(twoPolls)
+		c.expect("one", 2, 2)
+		c.expectHealth("warning shop is paused. It was reverted", "differs from commit")
+
+		c.git.push(shopFile("two"))
+		c.must(c.client().ResumeStack(ctx, "shop", w))
 		time.Sleep(twoPolls)
 		c.replaceLeader()
 		c.must(c.client().RotateKeyring(ctx, w))
@@ -97,14 +103,14 @@ func TestGitRejectedCommit(t *testing.T) {
 		}
 		c.git.pushUnrelated()
 		time.Sleep(twoPolls)
-		c.expect("one", 0, 2)
 		c.expectHealth("problem shop: commit " + bad[:7] + " was not applied. ")
 		c.expectHealth("portz")
 		c.awaitStatuses(bad, "failure")
 
 		t.Log("a Git revert to the earlier tree")
 		c.awaitResult(c.git.push(shopFile("one")), "deployed")
-		c.expect("one", 0, 3)
+		applies := c.git.applyCount()
+		c.expect("one", 0, applies)
 		c.expectHealth()
 
 		t.Log("a removed directory stops nothing")
@@ -112,7 +118,7 @@ func TestGitRejectedCommit(t *testing.T) {
 		c.awaitResult(removed, "rejected")
 		c.git.pushUnrelated()
 		time.Sleep(twoPolls)
-		c.expect("one", 0, 3)
+		c.expect("one", 0, applies)
 		c.expectHealth(removed[:7] + " was not applied")
 	})
 }
@@ -281,7 +287,7 @@ func TestGitRunHasOnlyItsPolicy(t *testing.T) {
 		c.must(c.client().DeleteACLPolicy(ctx, "team", w))
 		release()
 		time.Sleep(11 * time.Minute)
-		c.expectHealth(`policy "team" does not exist`)
+		c.expectHealth("was not applied", `policy "team" does not exist`)
 		c.must(c.client().PutACLPolicy(ctx, policy, w))
 		c.awaitResult(four, "deployed")
 		c.expectHealth()
@@ -308,27 +314,35 @@ func TestGitFailuresAreRetried(t *testing.T) {
 		c.expectHealth()
 		c.expect("one", 0, 1)
 
-		t.Log("a transient error of apply")
+		t.Log("a rejection is reported once, and retried")
 		c.git.locked(func() {
 			c.git.during = func(context.Context, mockRun) error { return errors.New("the registry is down") }
 		})
 		two := c.git.push(shopFile("two"))
+		c.awaitStatuses(two, "failure")
+		c.expectHealth("problem shop: commit " + two[:7] + " was not applied. The registry is down")
+		time.Sleep(time.Second)
+		index = c.Leader().snapshot().StackSource("default", "shop").ModifyIndex
 		time.Sleep(12 * time.Minute)
-		c.expectHealth("problem shop: commit " + two[:7] + " cannot be applied yet. The registry is down")
-		if n := c.git.applyCount() - 1; n < 4 || n > 8 {
+		if n := c.git.applyCount() - 1; n < 4 || n > 9 {
 			t.Errorf("apply ran %d times in 12 minutes", n)
 		}
+		if c.Leader().snapshot().StackSource("default", "shop").ModifyIndex != index {
+			t.Error("the same rejection was stored again")
+		}
 		c.git.locked(func() { c.git.during = nil })
-		c.awaitResult(c.git.push(shopFile("three")), "deployed")
+		time.Sleep(11 * time.Minute)
+		c.awaitStatuses(two, "failure pending success")
+		c.expectHealth()
 
-		t.Log("a transient error after the jobs were stored, and a force push")
+		t.Log("an error after the jobs were stored, and a force push")
 		applies := c.git.applyCount()
 		c.git.once(true, func(context.Context, mockRun) error { return errors.New("connection reset") })
 		c.git.locked(func() { c.git.head = first })
-		c.awaitResult(first, "deployed")
+		c.awaitResult(first, "failed")
 		time.Sleep(twoPolls)
 		c.expect("one", 2, applies+1)
-		c.expectHealth("was applied with warnings. Apply was interrupted")
+		c.expectHealth("was applied with an error. Connection reset")
 	})
 }
 

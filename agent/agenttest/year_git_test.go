@@ -57,6 +57,7 @@ func (y *simulatedYear) awaitChanges() {
 	if y.stack.week%3 == 2 {
 		k := y.c.readStack(y.leader(), "shop")
 		y.must(y.leader().API.RevertStack(y.t.Context(), "shop", k.Versions[2].Version, api.WriteOptions{}))
+		y.must(y.leader().API.ResumeStack(y.t.Context(), "shop", api.WriteOptions{}))
 		y.settle()
 	}
 }

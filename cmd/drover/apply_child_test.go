@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,13 +16,21 @@ import (
 // have an outcome, and an error that contains want.
 func (h *storyCluster) applyAsChild(address string, outcome gitapply.Outcome, want string) gitapply.Result {
 	h.t.Helper()
+	return h.applyRequest(address, gitapply.Request{}, outcome, want)
+}
+
+// applyRequest is applyAsChild with further fields of the request. The result has the output.
+func (h *storyCluster) applyRequest(
+	address string, req gitapply.Request, outcome gitapply.Outcome, want string,
+) gitapply.Result {
+	h.t.Helper()
 	var out lockedBuffer
 	a := h.app(strings.NewReader(""), &out, &out)
 	a.Address = address
 
-	res := apply.FromGit(h.t.Context(), a, gitapply.Request{
-		Stack: "shop", Namespace: api.DefaultNamespace, Args: []string{"-f", h.tmp},
-	})
+	req.Stack, req.Namespace, req.Args = "shop", api.DefaultNamespace, append(req.Args, "-f", h.tmp)
+	res := apply.FromGit(h.t.Context(), a, req)
+	res.Output = out.String()
 	if res.Outcome != outcome || !strings.Contains(res.Error, want) {
 		h.t.Errorf("got %+v, want %s with %q\n%s", res, outcome, want, out.String())
 	}
@@ -32,7 +41,7 @@ func TestApplyFromGitOutcomes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
 		h.file("web.yaml", kubeWorkload("Deployment", "web"))
-		h.applyAsChild(h.unusedURL(), gitapply.Transient, "")
+		h.applyAsChild(h.unusedURL(), gitapply.Rejected, "")
 		h.applyAsChild("", gitapply.Applied, "")
 		h.applyAsChild("", gitapply.Unchanged, "")
 
@@ -45,7 +54,7 @@ func TestApplyFromGitOutcomes(t *testing.T) {
 		})
 		h.file("db.yaml", kubeWorkload("Deployment", "db"))
 		conflicts.Store(100)
-		h.applyAsChild(contested, gitapply.Transient, "conflict")
+		h.applyAsChild(contested, gitapply.Rejected, "conflict")
 		conflicts.Store(1)
 		if res := h.applyAsChild(contested, gitapply.Applied, ""); res.StackVersion != 1 {
 			t.Errorf("got version %d, want 1", res.StackVersion)
@@ -96,5 +105,80 @@ func TestApplyFromGitAppliesAllOrNothing(t *testing.T) {
 		h.file("icon", "second\x00")
 		h.applyAsChild("", gitapply.Rejected, "needs a new copy of icon")
 		h.wantJobs("default/shop:0")
+	})
+}
+
+func TestFirstRunFromGitOnlyPlansAChange(t *testing.T) {
+	const project = "{name: shop, services: {web: {image: " + kubeImage + ", environment: {%s}}}}"
+	workload := kubeWorkload("Deployment", "web") + kubeConfigMap("a")
+
+	for name, tt := range map[string]struct {
+		file, running, committed string
+		command                  string // that follows the apply
+		want                     string // in the plan; "" if the commit is applied
+	}{
+		"new stack":   {"compose.yml", "", fmt.Sprintf(project, "A: b"), "", ""},
+		"same files":  {"compose.yml", fmt.Sprintf(project, "PASSWORD: b"), fmt.Sprintf(project, "PASSWORD: b"), "", ""},
+		"other value": {"compose.yml", fmt.Sprintf(project, "A: prod"), fmt.Sprintf(project, "A: dev"), "", "dev"},
+		"default of a secret": {"compose.yml", fmt.Sprintf(project, `PASSWORD: "${REAL}"`),
+			fmt.Sprintf(project, `PASSWORD: "${UNSET:-sesame2}"`), "", "PASSWORD changed"},
+		"stopped job":  {"a.hcl", plainJob("a"), plainJob("a"), "job stop a --yes --detach", "would be updated"},
+		"pruned job":   {"a.hcl", plainJob("a"), plainJob("b"), "", "would be stopped"},
+		"other Secret": {"all.yaml", workload + kubeSecret("a: x"), workload + kubeSecret("a: y1"), "", "a changed"},
+		"only Secrets": {"all.yaml", kubeSecret("a: x"), kubeSecret("a: y1"), "", "a changed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				h := newStoryCluster(t).ready()
+				if tt.running != "" {
+					h.file(tt.file, tt.running)
+					h.file(".env", "REAL=sesame1")
+					h.pipe("", "apply -f $TMP --stack shop", 0, "")
+					h.removeFile(".env")
+				}
+				if tt.command != "" {
+					h.pipe("", tt.command, 0, "")
+				}
+				stored := func() string {
+					return h.must("job", "list", "-t", "{{range .}}{{.JobModifyIndex}} {{end}}") +
+						h.must("var", "list", "-t", "{{range .}}{{.ModifyIndex}} {{end}}")
+				}
+				before := stored()
+
+				req, outcome := gitapply.Request{Unconfirmed: true}, gitapply.Planned
+				switch {
+				case tt.running == "":
+					outcome = gitapply.Applied
+				case tt.want == "":
+					outcome = gitapply.Unchanged
+				case tt.file == "all.yaml":
+					req.Args = []string{"--update-secrets"}
+				default:
+					req.Args = []string{"--prune"}
+				}
+				h.file(tt.file, tt.committed)
+				res := h.applyRequest("", req, outcome, "")
+
+				if !strings.Contains(res.Output, tt.want) || strings.Contains(res.Output, "sesame") {
+					t.Errorf("got the output %q, want %q and no secret", res.Output, tt.want)
+				}
+				if changed := stored() != before; changed != (outcome == gitapply.Applied) {
+					t.Errorf("the indexes went from %q to %q", before, stored())
+				}
+			})
+		})
+	}
+}
+
+func TestRunFromGitKeepsEveryWarning(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.file("compose.yml", oneService)
+		h.file("docker-bake.hcl", "group \"default\" {\n  targets = [\"web\"]\n}\n")
+
+		res := h.applyAsChild("", gitapply.Applied, "") // the node runs no containers
+		if !strings.Contains(fmt.Sprint(res.Warnings), `service "web" fits on no node`) {
+			t.Errorf("got the warnings %q for the output %s", res.Warnings, res.Output)
+		}
 	})
 }

@@ -46,7 +46,7 @@ func TestEncryptedProject(t *testing.T) {
 		h.shopFile("compose.yml", fmt.Sprintf("services:\n  web: {image: %s, environment: [A]}\n"+
 			"  db: {image: %[1]s, command: serve $B}", kubeImage))
 		h.shopFile(".env", sopsSample(t, "one.env"))
-		h.pipe("", apply+" --dry-run", 0, "SOPS_AGE_KEY_FILE")
+		h.pipe("", apply+" --dry-run", 1, "SOPS_AGE_KEY_FILE")
 
 		// A run from Git uses only its own key.
 		h.saveAgeKey()
@@ -86,14 +86,14 @@ func TestCiphertextReplacesNoValue(t *testing.T) {
 				const apply = "apply -f $TMP/shop"
 				h.shopFile("compose.yml", "services: {web: {image: "+kubeImage+", "+keys+"}}")
 				h.shopFile(".env", sopsSample(t, "one.env"))
-				h.pipe("", apply, 0, "is not decrypted")
-				h.pipe("", apply, 0, "unchanged")
+				h.pipe("", apply, 1, "services would get ciphertext")
+				h.wantJobs("")
 
 				h.saveAgeKey()
 				h.pipe("", apply, 0, "")
 				h.file("sops/age/keys.txt", "")
 				h.pipe("", apply, 1, "services would get ciphertext")
-				h.wantJobs("default/shop:1")
+				h.wantJobs("default/shop:0")
 			})
 		})
 	}

@@ -132,17 +132,6 @@ func TestGitWarnsOfAJobWithoutFile(t *testing.T) {
 	})
 }
 
-func TestGitMarksRefusedPlacement(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		h := newStoryCluster(t).ready() // its node runs no containers
-		h.file("compose.yml", "{name: shop, services: {web: {image: "+kubeImage+", volumes: [./icon:/icon:ro]}}}")
-		h.file("icon", "\x00")
-		if res := h.applyAsChild("", gitapply.Rejected, "no node can run"); !res.Unplaced {
-			t.Errorf("got %+v", res)
-		}
-	})
-}
-
 func TestCommitNeitherCausesNorUndoesAnImageUpdate(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()

@@ -47,7 +47,7 @@ func TestComposePasswords(t *testing.T) {
 		// The running service must not get a password whose update cannot start.
 		h.file(".env", "DB_PASSWORD=sesame5")
 		h.file("compose.yml", strings.ReplaceAll(composeShop("web"), kubeImage, "127.0.0.1:9/typo:1"))
-		h.pipe("", apply, 1, "typo:1 cannot be resolved")
+		h.pipe("", apply, 1, "cannot resolve the digest of image 127.0.0.1:9/typo:1")
 		h.file("compose.yml", strings.ReplaceAll(composeShop("web"), "{", "{mem_limit: 900g, "))
 		h.pipe("", apply, 1, "web cannot be placed")
 		h.file(".env", "API_TOKEN=sesame3")

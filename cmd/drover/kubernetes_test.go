@@ -187,6 +187,11 @@ func TestManifestsRevert(t *testing.T) {
 		h.pipe("", "stack revert shop --detach", 0, "secrets/login has changed since, and is not reverted")
 		h.pipe("", "job inspect web", 0, `"blue"`)
 		h.wantLogin(map[string]string{"password": "sesame2"})
+
+		// Only the Secret differs, so a revert would change nothing.
+		h.pipe(kubeShop("password: sesame3", "blue"), "apply -f - --stack shop --update-secrets", 0, "to version 3")
+		h.pipe("", "stack revert shop --to 2 --detach", 1, "differs only in the values of variable secrets/login")
+		h.pipe("", "job revert web 2 --detach", 1, "differs only in the values of variable secrets/login")
 	})
 }
 

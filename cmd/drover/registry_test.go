@@ -48,3 +48,23 @@ func TestUnresolvedTagIsNotReportedAsUnchanged(t *testing.T) {
 		}
 	})
 }
+
+func TestRegistryOutageRefusesOnlyWhatNeedsTheRegistry(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		const project = "{name: shop, services: {web: {image: '%s', environment: {A: %s}}}}"
+		apply := func(image, value, flags string, code int, want string) {
+			t.Helper()
+			h.pipe(fmt.Sprintf(project, image, value), "apply -f -"+flags, code, want)
+		}
+		apply("localhost:1/app:1@"+buildDigest("1"), "a", "", 0, "")
+
+		apply("localhost:1/app:1", "a", "", 0, "unchanged")
+		apply("localhost:1/app:1", "a", " --pull", 1, "cannot resolve the digest")
+		apply("localhost:1/app:2", "a", "", 1, "cannot resolve the digest")
+		h.wantJobs("default/shop:0")
+
+		apply("localhost:1/app:1", "b", "", 0, "version 1")
+		h.wantBuilds("web:1")
+	})
+}

@@ -25,7 +25,8 @@ func (l *idleListener) Accept() (net.Conn, error) { <-l.closed; return nil, net.
 func (l *idleListener) Close() error              { l.once.Do(func() { close(l.closed) }); return nil }
 func (l *idleListener) Addr() net.Addr            { return &net.UnixAddr{} }
 
-// fakeGit returns tools that contact nothing. Only the branch "main" exists, and the directory "broken" is rejected.
+// fakeGit returns tools that contact nothing. Only the branch "main" exists, the directory "broken" is rejected,
+// and "other" differs from what runs.
 func fakeGit() gitleader.Tools {
 	return gitleader.Tools{
 		Head: func(_ context.Context, _ gitfetch.Remote, branch string) (string, error) {
@@ -40,6 +41,9 @@ func fakeGit() gitleader.Tools {
 		Apply: func(_ context.Context, req gitapply.Request) gitapply.Result {
 			if string(req.Files) == "broken" {
 				return gitapply.Result{Outcome: gitapply.Rejected, Error: "unknown key portz", Output: "In compose.yml"}
+			}
+			if string(req.Files) == "other" && req.Unconfirmed {
+				return gitapply.Result{Outcome: gitapply.Planned, Output: `Job "shop" would be updated.`}
 			}
 			return gitapply.Result{Outcome: gitapply.Unchanged, Output: "Nothing has changed."}
 		},
@@ -88,5 +92,42 @@ func TestStackFollow(t *testing.T) {
 		h.pipe("", "stack status shop --namespace shop", 0, "rejected")
 		h.pipe("", "stack follow shop git@git.test:acme/infra.git --path broken --policy developer --host-key "+hostKey,
 			0, "stack shop in namespace shop follows this directory too")
+	})
+}
+
+func TestFollowingARunningStackShowsItsPlan(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		const follow = "stack follow shop https://git.test/infra.git --policy developer --path other"
+		h.pipe("{name: shop, "+oneService+"}", "apply -f -", 0, "")
+
+		h.pipe("", follow+" --branch gone", 0, "could not be compared")
+		h.pipe("", follow+" --branch main", 0, "\nPlan\n  Job \"shop\" would be updated.\n")
+		h.pipe("", "stack sync shop", 1, "to confirm its plan, run `drover stack resume shop")
+		h.pipe("", "stack status shop", 0, "by a plan")
+
+		h.pipe("", "stack resume shop", 0, "")
+		h.pipe("", "stack sync shop", 0, "Applied commit")
+	})
+}
+
+func TestRevertPausesGit(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		for _, note := range []string{"a", "b"} {
+			project := "{name: shop, services: {web: {image: " + kubeImage + ", environment: {A: " + note + "}}}}"
+			h.pipe(project, "apply -f -", 0, "")
+		}
+		h.pipe("", "stack follow shop https://git.test/infra.git --policy developer", 0, "")
+
+		for _, revert := range []string{"stack revert shop --to 0", "job revert shop 1"} {
+			h.pipe("", revert+" --yes --detach", 0, `the Git source of stack "shop" is paused`)
+			h.pipe("", "stack status shop", 0, "by a revert")
+			h.pipe("", "stack resume shop", 0, "")
+		}
+
+		h.pipe("", "job stop shop --yes --detach", 0, "")
+		h.pipe("", "job start shop --detach", 0, "")
+		h.pipe("", "stack sync shop", 0, "")
 	})
 }

@@ -422,7 +422,8 @@ func (c *gitCluster) testDrift(t *testing.T) {
 	s.sync(t, 0)
 	s.awaitStatus(t, commit, "success")
 
-	c.drover(t, 0, s.line("revert --yes --detach"))
+	c.drover(t, 0, s.line("revert --yes --detach"), "is paused")
+	c.drover(t, 0, s.line("resume"))
 	c.drover(t, 0, "job stop --yes drift-worker")
 	s.runs(t, "web", "one")
 	s.stopped(t, "worker")

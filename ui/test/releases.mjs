@@ -118,12 +118,16 @@ describe("releases", () => {
     await open("docs");
     await running(second);
     await button(release("v0"), "Roll back…").click();
-    await dialog().getByText("the next commit to its directory").waitFor();
+    await dialog().getByText("so that no commit undoes the revert").waitFor();
     await confirm("Roll back");
     await running(first);
     await release("v2").getByText(`commit ${first}`).waitFor();
     assert.deepEqual(await auditTab(page, "releases-git"), []);
 
+    assert.equal((await get("stack/docs/source")).Paused, "revert");
+    await region("Git").getByText(/^Paused by a rollback/).waitFor();
+    await button(page, "Resume…").click();
+    await confirm("Resume");
     await button(page, "Pause…").click();
     await confirm("Pause");
     assert.equal((await get("stack/docs/source")).Paused, "user");

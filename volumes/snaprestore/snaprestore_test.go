@@ -1,8 +1,6 @@
 package snaprestore
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
@@ -86,30 +84,6 @@ func TestRanSinceWhileTheOldVersionRuns(t *testing.T) {
 					volumes[name] = v
 				}
 			},
-		},
-	})
-}
-
-func TestNotesWarnOfTheNextPush(t *testing.T) {
-	source := func(applied uint64, paused string) st.Change {
-		return st.Row(&state.StackSource{
-			Namespace: "default", Name: "shop", Paused: paused,
-			Applied: &state.StackVersion{Jobs: []state.StackJob{{ID: "db", Version: applied}}},
-		})
-	}
-
-	warns := func(c *st.Cluster) bool {
-		base := c.Job
-		addVersion(c, "new").Stack = "shop"
-		notes := Notes(c.Snapshot(), []Revert{{Job: c.Job, Target: base, Base: base}}, &state.SnapshotRestore{})
-		return strings.Contains(fmt.Sprint(notes), "drover stack pause")
-	}
-	st.Check(t, nil, warns, st.Cases[bool]{
-		true: {"a commit is undone": source(1, "")},
-		false: {
-			"no source":                     st.All(),
-			"paused":                        source(1, state.SourcePausedByUser),
-			"an automatic update is undone": source(0, ""),
 		},
 	})
 }

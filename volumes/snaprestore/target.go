@@ -160,8 +160,7 @@ func earlierAttempts(j *state.Job, format func(verb, namespace, id string) strin
 	}
 }
 
-// Notes returns the sentences that tell a user which versions a restore undoes, which other jobs lose writes, and what
-// would deploy the undone version again.
+// Notes returns the sentences that tell a user which versions a restore undoes, and which other jobs lose writes.
 func Notes(snap *state.Snapshot, reverts []Revert, r *state.SnapshotRestore) (notes []string) {
 	for _, revert := range reverts {
 		j, first := revert.Job, revert.first()
@@ -193,25 +192,7 @@ func Notes(snap *state.Snapshot, reverts []Revert, r *state.SnapshotRestore) (no
 		notes = append(notes, cmp.Or(name, "A job of another namespace")+" also takes snapshots of this data. "+
 			"It keeps its version, but its later writes and migrations are set aside too.")
 	}
-	return append(notes, sourceNotes(snap, reverts)...)
-}
-
-// sourceNotes warns if a revert undoes a commit that the next push would deploy again.
-func sourceNotes(snap *state.Snapshot, reverts []Revert) []string {
-	for _, r := range reverts {
-		src := snap.StackSource(r.Job.Namespace, r.Job.Stack)
-		if src == nil || src.Applied == nil || src.Paused != "" {
-			continue
-		}
-
-		isUndone := func(j state.StackJob) bool { return j.ID == r.Job.ID && j.Version >= r.first() }
-		if slices.ContainsFunc(src.Applied.Jobs, isUndone) {
-			return []string{fmt.Sprintf("Stack %q follows Git, so any change of its directory or variable deploys "+
-				"the undone commit again, with its migration. Fix the repository first, or run: %s", src.Name,
-				Command("stack pause", src.Namespace, src.Name))}
-		}
-	}
-	return nil
+	return notes
 }
 
 // CheckPrimary returns why the primary node of a pool volume cannot take part in a restore, or nil.

@@ -18,6 +18,8 @@ type Request struct {
 	Files     []byte            `json:"-"` // a tar archive, from gitfetch.Fetch
 	Env       map[string]string // what the files can interpolate
 
+	Unconfirmed bool // a change of what exists is only planned
+
 	Socket      string // path of the API's Unix socket, which must have mode 0666
 	Token       string
 	AgeIdentity string // decrypts SOPS files
@@ -30,16 +32,15 @@ type Outcome string
 const (
 	Applied   Outcome = "applied"
 	Unchanged Outcome = "unchanged" // the stack has no new version; variables may have changed
-	Rejected  Outcome = "rejected"  // the same request would fail again
-	Transient Outcome = "transient" // the same request may succeed later; its jobs may have been registered
+	Rejected  Outcome = "rejected"  // apply has failed; only the cluster's state tells whether it had stored the jobs
+	Planned   Outcome = "planned"   // nothing was stored because of Request.Unconfirmed, and the output has the plan
 )
 
 // Result is the result of an apply. Its texts are limited in size.
 type Result struct {
 	Outcome      Outcome
 	StackVersion uint64 // if the outcome is Applied or Unchanged
-	Error        string // if the outcome is Rejected or Transient
-	Unplaced     bool   // the error is that the available nodes cannot run a service
+	Error        string // if the outcome is Rejected
 	Warnings     []string
 	Output       string // the end of what apply printed
 }

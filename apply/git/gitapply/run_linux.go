@@ -19,17 +19,17 @@ const (
 )
 
 // Run applies the files of req. It never runs apply unconfined: if the agent cannot create the sandbox, the outcome is
-// Transient.
+// Rejected.
 func Run(ctx context.Context, req Request) Result {
 	if err := CheckArgs(req.Args); err != nil {
 		return Result{Outcome: Rejected, Error: err.Error()}
 	}
 	if len(req.Files) == 0 { // the child would wait for them
-		return Result{Outcome: Transient, Error: "the files were not fetched"}
+		return Result{Outcome: Rejected, Error: "the files were not fetched"}
 	}
 	header, err := json.Marshal(req)
 	if err != nil {
-		return Result{Outcome: Transient, Error: err.Error()}
+		return Result{Outcome: Rejected, Error: err.Error()}
 	}
 
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("it did not finish within %s", timeout))
@@ -47,5 +47,5 @@ func Run(ctx context.Context, req Request) Result {
 	if errors.As(err, &exit) && exit.ExitCode() == exitCrash {
 		return Result{Outcome: Rejected, Error: "apply crashed or exceeded its memory limit: " + reason}
 	}
-	return Result{Outcome: Transient, Error: strings.TrimSuffix(fmt.Sprintf("run apply: %v: %s", err, reason), ": ")}
+	return Result{Outcome: Rejected, Error: strings.TrimSuffix(fmt.Sprintf("run apply: %v: %s", err, reason), ": ")}
 }

@@ -173,7 +173,7 @@ func TestCancel(t *testing.T) {
 	}
 	defer conn.Close()
 	cancel()
-	if res := <-done; res.Outcome != gitapply.Transient {
+	if res := <-done; res.Outcome != gitapply.Rejected {
 		t.Errorf("a canceled apply returned %+v", res)
 	}
 }
@@ -202,7 +202,7 @@ func TestNeverRunsUnconfined(t *testing.T) {
 	agent := exec.Command("/proc/self/exe", agentArg, socket, "")
 	agent.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 1000, Gid: 1000}}
 	out, err := agent.Output()
-	if got := string(out); err != nil || !strings.HasPrefix(got, "transient") || !strings.Contains(got, "as root") {
+	if got := string(out); err != nil || !strings.HasPrefix(got, "rejected") || !strings.Contains(got, "as root") {
 		t.Errorf("an unprivileged agent got %q, %v", got, err)
 	}
 

@@ -110,8 +110,18 @@ func (c *Controller) Wake(namespace, name string) {
 	}
 }
 
-// Sync applies the newest commit of a source, and returns the run.
+// Sync applies the newest commit of a source, and returns the run. If the source waits with a plan, it returns that.
 func (c *Controller) Sync(ctx context.Context, namespace, name string) (*state.SourceRun, error) {
+	run, err := c.runNow(ctx, namespace, name)
+
+	// Storing a plan pauses the source, which may interrupt the sync that has made it.
+	if src := c.cfg.Snapshot().StackSource(namespace, name); src != nil && src.Paused == state.SourcePausedByPlan {
+		return src.LastRun, nil
+	}
+	return run, err
+}
+
+func (c *Controller) runNow(ctx context.Context, namespace, name string) (*state.SourceRun, error) {
 	if err := checkSync(c.cfg.Snapshot(), namespace, name); err != nil {
 		return nil, err
 	}

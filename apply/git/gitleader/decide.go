@@ -44,62 +44,32 @@ func sameCommit(last, next *state.SourceRun) bool {
 	return sameInputs(last, next) && last.Commit == next.Commit
 }
 
+// sameFiles reports whether next has the directory and the inputs of last, perhaps in another commit.
+func sameFiles(last, next *state.SourceRun) bool {
+	return sameInputs(last, next) && last.Tree == next.Tree
+}
+
 // directoryName returns the name that the followed directory has in a clone.
 func directoryName(s *state.SourceSettings) string {
 	clone := strings.TrimSuffix(path.Base(strings.ReplaceAll(s.URL, ":", "/")), ".git")
 	return path.Base(path.Join(clone, s.Path))
 }
 
-// mustWait reports whether a rejection may be due to a state of the cluster that will pass: the stack's data is being
-// restored, or a service has no place while one of the stack's nodes, or every node, is unavailable.
-func mustWait(snap *state.Snapshot, src *state.StackSource, res gitapply.Result) bool {
-	if res.Outcome != gitapply.Rejected {
-		return false
-	}
-
-	for j := range snap.JobsOfStack(src.Namespace, src.Name) {
-		if snap.RestoreHolding(j) != nil {
-			return true
-		}
-		for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-			if n := snap.Node(a.NodeID); res.Unplaced && n != nil && !n.Removed() && !n.TakesWork() {
-				return true
-			}
-		}
-	}
-
-	for n := range snap.Nodes() {
-		if n.TakesWork() {
-			return false
-		}
-	}
-	return res.Unplaced
-}
-
-// finish adds the result of apply to a run. stored means that its jobs were committed. It returns false if the run has
-// to be repeated.
-func finish(run state.SourceRun, res gitapply.Result, stored bool) (_ *state.SourceRun, final bool) {
-	switch {
-	case res.Outcome == gitapply.Transient && !stored:
-		return nil, false
-	case res.Outcome == gitapply.Transient: // only the response or the cleanup was lost
-		res.Warnings = append([]string{"apply was interrupted after it stored the jobs: " + res.Error}, res.Warnings...)
-	case res.Outcome == gitapply.Rejected:
-		run.Error = capped.Text(res.Error, maxError)
-	}
-
-	run.Applied = stored || res.Outcome != gitapply.Rejected
+// finish adds the result of apply to a run. stored means that its jobs were committed.
+func finish(run state.SourceRun, res gitapply.Result, stored bool) *state.SourceRun {
+	run.Applied = stored || res.Outcome == gitapply.Applied || res.Outcome == gitapply.Unchanged
+	run.Error = capped.Text(res.Error, maxError)
 	run.Output = strings.ToValidUTF8(res.Output[max(0, len(res.Output)-maxOutput):], "")
 	for _, w := range res.Warnings[:min(len(res.Warnings), maxWarnings)] {
 		run.Warnings = append(run.Warnings, capped.Text(w, maxWarning))
 	}
-	return &run, true
+	return &run
 }
 
 // isSettled reports whether the forge needs no further status. Only success is final, because a failed deployment may
 // still become healthy.
 func isSettled(src *state.StackSource) bool {
-	if !src.Settings.CommitStatus || src.LastRun == nil {
+	if !src.Settings.CommitStatus || src.LastRun == nil || src.Paused == state.SourcePausedByPlan {
 		return true
 	}
 	return src.Report != nil && src.Report.RunID == src.LastRun.ID && src.Report.State == string(forge.Success)

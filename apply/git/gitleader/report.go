@@ -41,7 +41,7 @@ func (w *worker) report(ctx context.Context) (again bool) {
 	isRetried := forge.Temporary(err)
 	if isRetried {
 		report.State = ""
-		w.reportRetry.delay()
+		w.reportRetry.delayAtLeast(forge.RetryAfter(err))
 	} else {
 		w.reportRetry = newRetry()
 	}

@@ -16,18 +16,18 @@ import (
 
 var errSourceChanged = errors.New("the source was paused, changed or removed")
 
-// poll applies the newest commit if that is due, or if force is set. The run is nil if nothing was due. With an error,
-// commit is the one that could not be applied, if it was fetched.
-func (w *worker) poll(ctx context.Context, force bool) (_ *state.SourceRun, commit string, err error) {
+// poll applies the newest commit if that is due, or if force is set. The run is nil if nothing was due.
+func (w *worker) poll(ctx context.Context, force bool) (*state.SourceRun, error) {
 	snap, src := w.source()
 	if src == nil {
-		return nil, "", errSourceChanged
+		return nil, errSourceChanged
 	}
 	remote, secrets, err := w.open(snap, src)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 
+	var commit string
 	err = w.withGit(ctx, func() (err error) {
 		commit, err = w.cfg.Tools.Head(ctx, remote, src.Settings.Branch)
 		return err
@@ -37,19 +37,15 @@ func (w *worker) poll(ctx context.Context, force bool) (_ *state.SourceRun, comm
 			wording.InlineCommand("stack follow --accept-host-key", src.Namespace, src.Name))
 	}
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 
 	run, last := newRun(snap, src, commit), src.LastRun
-	switch {
-	case force:
+	if force || w.retriesNow(src) {
 		last = nil
-	case sameCommit(last, &run), sameInputs(last, &run) && sameCommit(w.unrelated, &run):
-		return nil, "", nil
-	case !sameCommit(w.failed, &run):
-		w.applyRetry = newRetry()
-	case !w.applyRetry.isDue():
-		return nil, commit, w.failedWith
+	}
+	if sameCommit(last, &run) || (sameInputs(last, &run) && sameCommit(w.unrelated, &run)) {
+		return nil, nil
 	}
 
 	knownTree := ""
@@ -62,27 +58,29 @@ func (w *worker) poll(ctx context.Context, force bool) (_ *state.SourceRun, comm
 		return err
 	})
 	if err != nil && !errors.Is(err, gitfetch.ErrRejected) {
-		return nil, "", err
+		return nil, err
 	}
 
 	run.Tree = checkout.Tree
-	if sameInputs(last, &run) && last.Tree == run.Tree {
+	if sameFiles(last, &run) {
 		w.unrelated = &run
-		return nil, "", nil
+		return nil, nil
 	}
 
 	w.unrelated, run.ID, run.Time = nil, rand.Text(), w.cfg.Now()
 	res := gitapply.Result{Outcome: gitapply.Rejected, Error: fmt.Sprint(err)}
 	if err == nil {
-		res = w.apply(ctx, snap, run, gitapply.Request{Files: checkout.Files, AgeIdentity: secrets.AgeIdentity})
-
-		// The obstacle may have begun or ended during the run.
-		if mustWait(snap, src, res) || mustWait(w.cfg.Snapshot(), src, res) {
-			res.Outcome = gitapply.Transient
-		}
+		res = w.apply(ctx, snap, run, gitapply.Request{
+			Files: checkout.Files, AgeIdentity: secrets.AgeIdentity, Unconfirmed: snap.NeedsConfirmation(src),
+		})
 	}
-	stored, err := w.store(ctx, run, res)
-	return stored, commit, err
+	return w.store(ctx, run, res, force)
+}
+
+// retriesNow reports whether the last run has stored nothing, and its delay has passed. Any rejection may be due to
+// something that passes, such as an image that is still being built.
+func (w *worker) retriesNow(src *state.StackSource) bool {
+	return src.LastRun != nil && !src.LastRun.Applied && w.applyRetry.isDue()
 }
 
 // open returns the repository and the credentials of a source, or why the source cannot work.
@@ -109,15 +107,15 @@ func (w *worker) open(snap *state.Snapshot, src *state.StackSource) (gitfetch.Re
 func (w *worker) apply(
 	ctx context.Context, snap *state.Snapshot, run state.SourceRun, req gitapply.Request,
 ) gitapply.Result {
-	transient := func(err error) gitapply.Result {
-		return gitapply.Result{Outcome: gitapply.Transient, Error: err.Error()}
+	rejected := func(err error) gitapply.Result {
+		return gitapply.Result{Outcome: gitapply.Rejected, Error: err.Error()}
 	}
 
 	src := w.initial
 	if v := snap.Variable(src.Namespace, stacksource.EnvPath(src.Name)); v != nil {
 		env, err := w.cfg.Decrypt(snap, v)
 		if err != nil {
-			return transient(err)
+			return rejected(err)
 		}
 		req.Env = env.Items
 	}
@@ -126,12 +124,12 @@ func (w *worker) apply(
 	case w.applying <- struct{}{}:
 		defer func() { <-w.applying }()
 	case <-ctx.Done():
-		return transient(ctx.Err())
+		return rejected(ctx.Err())
 	}
 
 	l, err := w.cfg.Tools.Listen(ctx, w.cfg.DataDir)
 	if err != nil {
-		return transient(err)
+		return rejected(err)
 	}
 	access := &stacksource.Access{
 		Namespace: src.Namespace, Name: src.Name, Token: rand.Text(),
@@ -153,31 +151,41 @@ func (w *worker) apply(
 	return w.cfg.Tools.Apply(ctx, req)
 }
 
-// store records the result of a run, or returns its transient error.
-func (w *worker) store(ctx context.Context, run state.SourceRun, res gitapply.Result) (*state.SourceRun, error) {
-	snap, src := w.source()
+// store records the result of a run, and delays the next attempt if it has stored nothing.
+func (w *worker) store(
+	ctx context.Context, run state.SourceRun, res gitapply.Result, force bool,
+) (*state.SourceRun, error) {
+	_, src := w.source()
 	if src == nil {
 		return nil, errSourceChanged
 	}
 
-	// A policy that was deleted during the run is not the commit's fault.
-	stored := src.LastRun != nil && src.LastRun.ID == run.ID
-	if _, _, err := w.open(snap, src); err != nil && res.Outcome == gitapply.Rejected {
-		res = gitapply.Result{Outcome: gitapply.Transient, Error: err.Error()}
+	planned := res.Outcome == gitapply.Planned
+	if planned {
+		res.Error = "it would change what already runs; to confirm its plan, run " +
+			wording.InlineCommand("stack resume", src.Namespace, src.Name)
+	}
+	last := src.LastRun
+	finished := finish(run, res, last != nil && last.ID == run.ID)
+
+	rejectedAgain := !force && !planned && !finished.Applied && sameFiles(last, finished) && !last.Applied
+	if !rejectedAgain {
+		w.applyRetry = newRetry()
+	}
+	w.applyRetry.delay()
+
+	// The rejection stays the same run, so that the forge gets one status for it.
+	if rejectedAgain {
+		w.unrelated = &run
+		finished.ID, finished.Commit, finished.Time = last.ID, last.Commit, last.Time
+		if finished.Error == last.Error {
+			return finished, nil
+		}
 	}
 
-	finished, final := finish(run, res, stored)
-	err := errors.New(res.Error)
-	if final {
-		err = w.commit(ctx, state.RecordStackSource{Run: finished})
-	}
-	if err != nil {
-		w.failed, w.failedWith = &run, err
-		w.applyRetry.delay()
+	if err := w.commit(ctx, state.RecordStackSource{Run: finished, Planned: planned}); err != nil {
 		return nil, err
 	}
-
-	w.failed = nil
 	w.cfg.Logger.Info("ran apply for a commit", "namespace", src.Namespace, "stack", src.Name,
 		"commit", stacksource.Short(run.Commit), "applied", finished.Applied)
 	return finished, nil

@@ -16,7 +16,7 @@ const (
 	pollInterval = time.Minute
 	// statusInterval is how often the outcome of a deployment is derived while the forge shows it as pending.
 	statusInterval = 2 * time.Second
-	// Limits of the delay before a transient error is retried.
+	// Limits of the delay before a rejected commit or a commit status is retried.
 	minRetry, maxRetry = 10 * time.Second, 10 * time.Minute
 	// failureRefresh is how often a failure is stored again if only its text has changed.
 	failureRefresh = 10 * time.Minute
@@ -33,8 +33,6 @@ type worker struct {
 
 	// The worker's goroutine owns these fields. They only save work, so a new leader does without them.
 	unrelated       *state.SourceRun // the newest commit that did not change the directory
-	failed          *state.SourceRun // the run that met a transient error
-	failedWith      error
 	applyRetry      retry
 	reportRetry     retry
 	failureStoredAt time.Time
@@ -55,8 +53,10 @@ type retry struct {
 
 func newRetry() retry { return retry{backoff: pause.Backoff{Initial: minRetry, Max: maxRetry}} }
 
-func (r *retry) delay()      { r.at = time.Now().Add(r.backoff.Next()) }
+func (r *retry) delay()      { r.delayAtLeast(0) }
 func (r *retry) isDue() bool { return !time.Now().Before(r.at) }
+
+func (r *retry) delayAtLeast(d time.Duration) { r.at = time.Now().Add(max(d, r.backoff.Next())) }
 
 func (c *Controller) start(src *state.StackSource) *worker {
 	ctx, cancel := context.WithCancel(c.ctx)
@@ -120,16 +120,23 @@ func (w *worker) loop(ctx context.Context) {
 			poll.Reset(afterError.Next())
 		} else {
 			afterError.Reset()
-			poll.Reset(pollInterval)
+			poll.Reset(w.untilNextPoll())
 		}
 	}
 }
 
+// untilNextPoll returns the interval of the polls, unless a rejected commit is retried earlier.
+func (w *worker) untilNextPoll() time.Duration {
+	if _, src := w.source(); src != nil && src.LastRun != nil && !src.LastRun.Applied {
+		return min(pollInterval, max(minRetry, time.Until(w.applyRetry.at)))
+	}
+	return pollInterval
+}
+
 // pollAndRecord polls the source, and stores when a failure begins and ends.
 func (w *worker) pollAndRecord(ctx context.Context, force bool) (run *state.SourceRun, err error) {
-	var commit string
 	err = panics.FromContext(ctx).Do("stack source", func() (err error) {
-		run, commit, err = w.poll(ctx, force)
+		run, err = w.poll(ctx, force)
 		return err
 	})
 	_, src := w.source()
@@ -144,12 +151,12 @@ func (w *worker) pollAndRecord(ctx context.Context, force bool) (run *state.Sour
 	}
 
 	old := src.Failure
-	failure := &state.SourceFailure{Since: w.cfg.Now(), Commit: commit, Error: capped.Text(err.Error(), maxError)}
+	failure := &state.SourceFailure{Since: w.cfg.Now(), Error: capped.Text(err.Error(), maxError)}
 	if old != nil {
 		failure.Since = old.Since
 	}
 	isStale := old != nil && *old != *failure && (force || time.Since(w.failureStoredAt) >= failureRefresh)
-	if old == nil || old.Commit != commit || isStale {
+	if old == nil || isStale {
 		w.cfg.Logger.Warn("cannot sync a stack", "namespace", src.Namespace, "stack", src.Name, "error", failure.Error)
 		w.record(ctx, state.RecordStackSource{Failure: failure})
 		w.failureStoredAt = time.Now()

@@ -58,7 +58,7 @@ func sourceProblems(src *state.StackSource, now int64) (problems []state.Problem
 		p := sourceProblem(src, what, oneSentence(run.Error), "See the output of apply", "status")
 		p.Since = run.Time
 		p.Suggestions = append(p.Suggestions, state.Suggested{
-			Text:    "If the cause was outside the repository and is fixed, try again",
+			Text:    "If the cause was outside the repository and is fixed, try again now",
 			Command: wording.Command("stack sync", src.Namespace, src.Name),
 		})
 		problems = append(problems, p)
@@ -66,11 +66,8 @@ func sourceProblems(src *state.StackSource, now int64) (problems []state.Problem
 
 	if KeepsFailing(src, now) {
 		f := src.Failure
-		what := "cannot sync with its Git repository"
-		if f.Commit != "" {
-			what = "commit " + Short(f.Commit) + " cannot be applied yet"
-		}
-		p := sourceProblem(src, what, oneSentence(f.Error), "Once the cause is fixed, apply the newest commit", "sync")
+		p := sourceProblem(src, "cannot sync with its Git repository", oneSentence(f.Error),
+			"Once the cause is fixed, apply the newest commit", "sync")
 		p.Since = f.Since
 		problems = append(problems, p)
 	}
@@ -79,11 +76,7 @@ func sourceProblems(src *state.StackSource, now int64) (problems []state.Problem
 
 func sourceWarnings(snap *state.Snapshot, src *state.StackSource) (out []state.Problem) {
 	if src.Paused != "" {
-		why := "New commits are not applied."
-		if src.Paused == state.SourcePausedByRestore {
-			why = "The cluster was restored, so new commits are not applied."
-		}
-		out = append(out, sourceProblem(src, "is paused", why, "Follow the repository again", "resume"))
+		out = append(out, pauseWarning(src))
 	}
 
 	if drift := Drift(snap, src); len(drift) > 0 {
@@ -100,6 +93,19 @@ func sourceWarnings(snap *state.Snapshot, src *state.StackSource) (out []state.P
 			oneSentence(r.Error), "See the settings", "status"))
 	}
 	return out
+}
+
+func pauseWarning(src *state.StackSource) state.Problem {
+	why, advice, verb := "New commits are not applied.", "Follow the repository again", "resume"
+	switch src.Paused {
+	case state.SourcePausedByRestore:
+		why = "The cluster was restored, so new commits are not applied."
+	case state.SourcePausedByRevert:
+		why, advice = "It was reverted, so new commits are not applied.", "Once the repository is fixed, follow it again"
+	case state.SourcePausedByPlan:
+		why, advice, verb = "Its first commit would change what already runs.", "See the plan, and confirm it", "status"
+	}
+	return sourceProblem(src, "is paused", why, advice, verb)
 }
 
 // driftWarning reports how a stack differs from its commit. After a rollback, it does not recommend applying that

@@ -14,7 +14,7 @@ type Result string
 
 // Values of Result.
 const (
-	Waiting   Result = "waiting"   // there has been no run yet
+	Waiting   Result = "waiting"   // there has been no run yet, or its plan is not confirmed
 	Rejected  Result = "rejected"  // apply refused the commit, which changed no job
 	Deploying Result = "deploying" // the jobs are stored, and some are not healthy yet
 	Deployed  Result = "deployed"
@@ -38,7 +38,8 @@ const failureGrace = 10 * time.Minute
 
 // RunFailed reports whether apply has rejected the last commit, or has ended with an error.
 func RunFailed(src *state.StackSource) bool {
-	return src.LastRun != nil && (!src.LastRun.Applied || src.LastRun.Error != "")
+	run := src.LastRun
+	return run != nil && src.Paused != state.SourcePausedByPlan && (!run.Applied || run.Error != "")
 }
 
 // KeepsFailing reports whether the leader has retried a source for too long at the cluster time now.
@@ -55,6 +56,8 @@ func StatusOf(snap *state.Snapshot, src *state.StackSource, now int64, explain v
 
 	s := Status{Commit: run.Commit, Result: Deployed, Reason: run.Error, Drift: Drift(snap, src)}
 	switch {
+	case src.Paused == state.SourcePausedByPlan:
+		s.Result = Waiting
 	case !run.Applied:
 		s.Result = Rejected
 	case run.Error != "":

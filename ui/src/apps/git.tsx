@@ -19,6 +19,12 @@ const states: Record<string, State> = {
   failed: "failed",
 };
 
+const pausedBy: Record<string, string> = {
+  restore: " by a restore of the cluster",
+  revert: " by a rollback",
+  plan: " until you confirm the plan",
+};
+
 const stackPath = (app: ApplicationView, tail: string, params = {}) =>
   query(`v1/stack/${encodeURIComponent(app.Name)}/${tail}`, { namespace: app.Namespace, ...params });
 
@@ -39,7 +45,7 @@ export function GitSource({ app }: { app: ApplicationView }) {
   const state = states[src.Result] ?? "blocked";
   const isUnproven = app.Commit && run?.Commit.startsWith(app.Commit) && run.Applied && src.Result !== "deployed";
   const warnings = [
-    src.Paused && `Paused${src.Paused === "restore" ? " by a restore of the cluster" : ""}: new commits are not applied`,
+    src.Paused && `Paused${pausedBy[src.Paused] ?? ""}: new commits are not applied`,
     src.Drift && `Changed since the last sync: ${formatList(src.Drift)}`,
     src.StatusError && `The forge refused the commit status: ${src.StatusError}`,
     ...(run?.Warnings ?? []),
@@ -55,7 +61,7 @@ export function GitSource({ app }: { app: ApplicationView }) {
           <div>
             <dt>Newest commit</dt>
             <dd>
-              <Commit id={failure?.Commit ?? run?.Commit} />
+              <Commit id={run?.Commit} />
             </dd>
           </div>
           <div>
@@ -92,8 +98,8 @@ export function GitSource({ app }: { app: ApplicationView }) {
           </Summary>
         ))}
         {run?.Output && (
-          <details open={state === "failed"}>
-            <summary>Output of the last sync</summary>
+          <details open={state === "failed" || src.Paused === "plan"}>
+            <summary>{src.Paused === "plan" ? "Plan" : "Output of the last sync"}</summary>
             <pre class="output" tabIndex={0}>
               {run.Output}
             </pre>
@@ -123,7 +129,9 @@ function Actions({ app, src }: { app: ApplicationView; src: StackSourceView }) {
   if (src.Paused) {
     return (
       <Action key="resume" label="Resume" {...action("resume")} run={() => write(stackPath(app, "resume"))}>
-        If the directory has changed since the last sync, the newest commit is applied now.
+        {src.Paused === "plan"
+          ? "This confirms the plan, and applies the newest commit now."
+          : "If the directory has changed since the last sync, the newest commit is applied now."}
       </Action>
     );
   }

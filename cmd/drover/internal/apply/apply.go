@@ -180,6 +180,9 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err := o.checkFit(ctx, a, c, s); err != nil {
 		return err
 	}
+	if err := o.checkConfirmed(ctx, a, c, s); err != nil {
+		return err
+	}
 
 	if s.stopped() != "" && !o.yes {
 		s.secrets.print(a, true)

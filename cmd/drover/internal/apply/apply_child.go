@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -32,16 +31,17 @@ func FromGit(ctx context.Context, a *cli.App, req gitapply.Request) (res gitappl
 			break
 		}
 	}
-	if err != nil {
-		res.Outcome, res.Error = outcomeOf(err), err.Error()
-		_, res.Unplaced = errors.AsType[placementError](err)
+	if errors.Is(err, errUnconfirmed) {
+		res.Outcome = gitapply.Planned
+	} else if err != nil {
+		res.Outcome, res.Error = gitapply.Rejected, err.Error()
 	}
 	return res
 }
 
 // applyCheckout runs `apply` once.
 func applyCheckout(ctx context.Context, a *cli.App, req gitapply.Request) (res gitapply.Result, err error) {
-	run := &GitRun{Env: req.Env, AgeIdentity: req.AgeIdentity, Directory: req.Directory}
+	run := &GitRun{Env: req.Env, AgeIdentity: req.AgeIdentity, Directory: req.Directory, Unconfirmed: req.Unconfirmed}
 	cmd := NewGitApplyCommand(a, run)
 	cmd.SetContext(ctx)
 
@@ -92,15 +92,41 @@ func isConcurrentChange(err error) bool {
 	return fromAPI && e.Cause == cause.IndexMismatch
 }
 
-// outcomeOf tells the failures of the cluster from those of the files.
-func outcomeOf(err error) gitapply.Outcome {
-	e, fromAPI := errors.AsType[*api.Error](err)
-	clusterFailed := fromAPI && (e.Status() >= http.StatusInternalServerError || e.Code == api.CodeBusy)
-	awaitsUpgrade := fromAPI && e.RequiredLevel > 0
-	if clusterFailed || awaitsUpgrade || isConcurrentChange(err) || errors.Is(err, errVolumeNotReady) {
-		return gitapply.Transient
+// errUnconfirmed ends a run from Git that has printed its plan.
+var errUnconfirmed = errors.New("the plan is not confirmed")
+
+// checkConfirmed prints the plan of a source's first run and returns errUnconfirmed, unless the run creates a new
+// application or changes nothing.
+func (o *applyOptions) checkConfirmed(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	if o.git == nil || !o.git.Unconfirmed {
+		return nil
 	}
-	return gitapply.Rejected
+
+	isStored := func(j api.ApplyJob) bool { return j.JobModifyIndex > 0 }
+	if s.StackModifyIndex == 0 && !slices.ContainsFunc(s.Jobs, isStored) && !s.secrets.replacesValues() {
+		return nil
+	}
+
+	s.secrets.print(a, true)
+	o.printVersioned(a.Out, "would be")
+	if err := o.printFills(ctx, a, c); err != nil {
+		return err
+	}
+	plan, err := s.printPlan(ctx, a, c, &o.file)
+	if err != nil {
+		return err
+	}
+
+	changes := func(view api.JobPlanResponse) bool { return view.JobModifyIndex == 0 || len(view.Diff) > 0 }
+	if slices.ContainsFunc(plan.Jobs, changes) || len(s.Stops) > 0 || s.secrets.hasWrites() {
+		return errUnconfirmed
+	}
+	return nil
+}
+
+// replacesValues reports whether a variable that exists would change.
+func (all secretChanges) replacesValues() bool {
+	return slices.ContainsFunc(all, func(s *secretChange) bool { return s.readIndex > 0 && s.needsWrite() })
 }
 
 // checkGitRun reports in advance what would fail a run from Git after it has written something, or would have an effect

@@ -266,6 +266,12 @@ func filesIn(dir string, recursive bool, extensions ...string) ([]string, error)
 var jobSyntax = regexp.MustCompile(
 	`(?m)^[ \t]*(job|group|task)\b[^=\n]*\{|"(job|Job|TaskGroups)"\s*:\s*[\[{]`)
 
+// bakeSyntax matches a line of docker-bake.hcl, which has group blocks too. ownSyntax matches the blocks that it lacks.
+var (
+	bakeSyntax = regexp.MustCompile(`(?m)^[ \t]*target[ \t]+"|\btargets[ \t]*=`)
+	ownSyntax  = regexp.MustCompile(`(?m)^[ \t]*(job|task)\b[^=\n]*\{|"(job|Job|TaskGroups)"\s*:`)
+)
+
 // hasContent matches a line that is neither blank nor a comment.
 var hasContent = regexp.MustCompile(`(?m)^[ \t]*[^\s#/]`)
 
@@ -273,7 +279,8 @@ var hasContent = regexp.MustCompile(`(?m)^[ \t]*[^\s#/]`)
 // agent's configuration. Empty and unreadable files do not count, because --prune would stop their jobs.
 func definesNoJob(path string) bool {
 	text, diags := hcltext.File{Name: path}.Decode(peek(path))
-	return !diags.HasErrors() && hasContent.Match(text) && !jobSyntax.Match(text)
+	isBakeFile := bakeSyntax.Match(text) && !ownSyntax.Match(text)
+	return !diags.HasErrors() && hasContent.Match(text) && (isBakeFile || !jobSyntax.Match(text))
 }
 
 // peek returns the content of a regular file that is small enough to be a job file, and nil otherwise. It never

@@ -52,7 +52,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	case api.PinKeep:
 		req.Stack = o.stack
 	}
-	if s.pins, err = o.pin.Pin(ctx, a, c, req); err != nil {
+	if s.pins, err = o.pinImages(ctx, a, c, req); err != nil {
 		return nil, err
 	}
 
@@ -255,7 +255,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 		j.Pins = append(s.pins[i], j.Pins...)
 		o.pruneBuilds(ctx, a, c, j)
 		for _, w := range o.file.UnreportedWarnings(j.Warnings) {
-			fmt.Fprintln(a.Err, "Warning:", w)
+			a.Warnf("%s", w)
 		}
 	}
 	if o.wait {

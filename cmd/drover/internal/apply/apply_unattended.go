@@ -26,8 +26,9 @@ type GitRun struct {
 	Env         map[string]string // the items of stacks/NAME/env, which replace the environment of the process
 	AgeIdentity string            // the only key for encrypted files; may be empty
 	Directory   string            // see gitapply.Request
+	Unconfirmed bool              // see gitapply.Request
 
-	Warnings []string // set by the command: the changes in the commit that do not take effect
+	Warnings []string // set by the command
 
 	secrets *redact.Set
 	cmd     *cobra.Command
@@ -61,7 +62,8 @@ func (o *applyOptions) applyFromGit(ctx context.Context, a *cli.App) error {
 
 	out, errOut := a.Out, a.Err
 	a.Out, a.Err = redactingWriter{out, o.git}, redactingWriter{errOut, o.git}
-	defer func() { a.Out, a.Err = out, errOut }()
+	a.OnWarning = o.git.addWarning
+	defer func() { a.Out, a.Err, a.OnWarning = out, errOut, nil }()
 
 	err := o.apply(ctx, a)
 	if err == nil {
@@ -89,7 +91,7 @@ func (w redactingWriter) Write(p []byte) (int, error) {
 	return len(p), err
 }
 
-// redactedError keeps the type of an error, which tells whether to retry.
+// redactedError keeps the type of an error, for FromGit.
 type redactedError struct {
 	cause error
 	text  string
@@ -122,17 +124,12 @@ func (o *applyOptions) completeFromGit(a *cli.App, in *compose.Input) {
 	in.SetCommand = wording.Command(command, selectedNamespace(a), "stacks/"+o.stack+"/env")
 }
 
-// warn prints a warning that the status of a followed stack also shows.
-func (o *applyOptions) warn(a *cli.App, text string) {
-	fmt.Fprintf(a.Err, "Warning: %s.\n", text)
-	o.git.addWarning(text)
-}
+// warn prints a sentence as a warning.
+func (o *applyOptions) warn(a *cli.App, text string) { a.Warnf("%s.", text) }
 
-// addWarning does nothing if r is nil.
+// addWarning keeps a warning for the status of the stack.
 func (r *GitRun) addWarning(text string) {
-	if r != nil {
-		r.Warnings = append(r.Warnings, r.hide(text))
-	}
+	r.Warnings = append(r.Warnings, r.hide(strings.TrimSuffix(text, ".")))
 }
 
 // checkSecrets rejects a Secret whose values would not replace the stored ones. It does nothing if r is nil.

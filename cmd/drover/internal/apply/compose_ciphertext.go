@@ -9,10 +9,10 @@ import (
 // sopsMAC is a variable that an encrypted env file has only as long as it is not decrypted.
 const sopsMAC = "sops_mac"
 
-// checkUndecrypted refuses an apply that gives an existing project new ciphertext from an env file. That is what a
-// colleague without the key would do.
+// checkUndecrypted refuses an apply that gives a project new ciphertext from an env file. That is what a colleague
+// or a pipeline without the key would do.
 func (o *applyOptions) checkUndecrypted(secrets secretChanges) error {
-	if o.storedProject == nil || len(o.project.Undecrypted) == 0 {
+	if o.project == nil || len(o.project.Undecrypted) == 0 {
 		return nil
 	}
 

@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -105,7 +104,7 @@ func (o *applyOptions) pruneCopies(ctx context.Context, a *cli.App, c *api.Clien
 		}
 	}
 	if err != nil && !errors.Is(err, api.ErrForbidden) {
-		fmt.Fprintf(a.Err, "Warning: old copies of the project's files were not deleted: %v\n", err)
+		a.Warnf("old copies of the project's files were not deleted: %v", err)
 	}
 }
 

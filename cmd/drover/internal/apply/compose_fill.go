@@ -29,8 +29,6 @@ const fillPoll = 250 * time.Millisecond
 // quietFillPolls is the number of looks after which the wait is explained.
 const quietFillPolls = 20
 
-var errVolumeNotReady = errors.New("it is not ready")
-
 // filler copies a project's files into its new volumes before its job is registered. The cluster keeps jobs off such a
 // volume until one import is complete, so any apply can continue where another one stopped.
 type filler struct {
@@ -61,8 +59,8 @@ func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Clien
 	for _, fill := range o.fills() {
 		switch err := f.fill(ctx, fill); {
 		case fill.InJob && errors.Is(err, api.ErrForbidden):
-			fmt.Fprintf(a.Err, "Warning: %s will belong to the service's user, because copying its owner and mode "+
-				"requires the capabilities of `drover volume create` and `drover volume import`.\n", fill.Source)
+			a.Warnf("%s will belong to the service's user, because copying its owner and mode "+
+				"requires the capabilities of `drover volume create` and `drover volume import`.", fill.Source)
 		case err != nil:
 			return fmt.Errorf("no job was changed because volume %q cannot be filled from %s: %w", fill.Volume,
 				fill.Source, err)
@@ -91,7 +89,7 @@ func (o *applyOptions) printFills(ctx context.Context, a *cli.App, c *api.Client
 }
 
 // warnOfDroppedVolumes names the volumes whose data the next version of a project's job does not see.
-func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
+func warnOfDroppedVolumes(a *cli.App, stored, next *state.Job) {
 	dropped := map[string]bool{}
 	for _, use := range imagevolume.Without(stored).VolumeUses() { // the cluster warns of those
 		if !isOnlyRead(stored, use.Name) {
@@ -103,8 +101,8 @@ func warnOfDroppedVolumes(w io.Writer, stored, next *state.Job) {
 	}
 
 	for _, name := range cli.SortedKeys(dropped) {
-		fmt.Fprintf(w, "Warning: the project no longer mounts volume %q. What its services wrote stays there; to "+
-			"get it, run `%s FILE`.\n", name, wording.Command("volume export", stored.Namespace, name))
+		a.Warnf("the project no longer mounts volume %q. What its services wrote stays there; to "+
+			"get it, run `%s FILE`.", name, wording.Command("volume export", stored.Namespace, name))
 	}
 }
 
@@ -148,7 +146,7 @@ func (f filler) fill(ctx context.Context, fill compose.Fill) error {
 				wording.InlineCommand("volume delete --force", f.job.Namespace, fill.Volume))
 		}
 		if f.timeout > 0 && time.Now().After(deadline) {
-			return fmt.Errorf("%w after %s; see %s, and apply again", errVolumeNotReady, f.timeout, status)
+			return fmt.Errorf("it is not ready after %s; see %s, and apply again", f.timeout, status)
 		}
 		if err := pause.For(ctx, fillPoll); err != nil {
 			return err
@@ -196,8 +194,8 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 				alloc.WriteReasons(f.a.Err, g.Reasons)
 			}
 		}
-		return false, placementError{errors.New("no node can run all services that are connected to it by volumes; " +
-			"check their resources, ports and constraints")}
+		return false, errors.New("no node can run all services that are connected to it by volumes; " +
+			"check their resources, ports and constraints")
 	case isNew:
 		req := api.VolumeCreateRequest{Name: name, Namespace: f.job.Namespace, NodeID: nodeID, Unfilled: true}
 		if !f.job.StoresData(name) {

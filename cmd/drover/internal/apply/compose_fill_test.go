@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
 
@@ -14,7 +15,7 @@ func TestOnlyWrittenVolumesAreMissed(t *testing.T) {
 	}}
 
 	var out strings.Builder
-	warnOfDroppedVolumes(&out, stored, jobMounting("web"))
+	warnOfDroppedVolumes(&cli.App{Err: &out}, stored, jobMounting("web"))
 	if strings.Contains(out.String(), "site") || !strings.Contains(out.String(), "uploads") {
 		t.Errorf("got %q", out.String())
 	}

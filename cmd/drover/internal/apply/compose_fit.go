@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -14,9 +13,6 @@ import (
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 )
-
-// placementError is a refusal that depends on which nodes are available.
-type placementError struct{ error }
 
 // checkFit refuses an edit of a Compose project after which a running service would fit on no node. It warns of other
 // services that fit nowhere, and of moves.
@@ -59,14 +55,14 @@ func (o *applyOptions) checkFit(ctx context.Context, a *cli.App, c *api.Client, 
 		return err
 	}
 	if err := o.checkMoves(view, settled); err != nil {
-		return placementError{err}
+		return err
 	}
 
 	if !o.wait && !o.dryRun { // both report them anyway
-		warnOfUnplaced(a.Err, j, view, stopsJobs)
+		warnOfUnplaced(a, j, view, stopsJobs)
 	}
-	warnOfMoves(a.Err, j, view)
-	warnOfStartFirst(a.Err, j, plan, allocs)
+	warnOfMoves(a, j, view)
+	warnOfStartFirst(a, j, plan, allocs)
 	return nil
 }
 
@@ -160,7 +156,7 @@ func unplacedLater(j *state.Job, plan *state.PlanView) *state.Explanation {
 }
 
 // warnOfUnplaced names the services that will wait for a node.
-func warnOfUnplaced(w io.Writer, j *state.Job, plan *state.PlanView, stopsJobs bool) {
+func warnOfUnplaced(a *cli.App, j *state.Job, plan *state.PlanView, stopsJobs bool) {
 	unplaced := slices.Clone(unplacedGroups(plan, stopsJobs))
 	for _, g := range unplacedAtFirst(plan, stopsJobs) {
 		if plan.Outcome != nil && j.AwaitsCompletion(g.TaskGroup) { // the outcome omits it
@@ -169,10 +165,10 @@ func warnOfUnplaced(w io.Writer, j *state.Job, plan *state.PlanView, stopsJobs b
 	}
 
 	for _, g := range unplaced {
-		fmt.Fprintf(w, "Warning: service %q fits on no node, so it waits; see %s.\n", g.TaskGroup,
+		a.Warnf("service %q fits on no node, so it waits; see %s.", g.TaskGroup,
 			wording.InlineCommand("job why", j.Namespace, j.ID))
 		for _, r := range g.Reasons {
-			fmt.Fprintf(w, "  %s\n", r.Detail)
+			fmt.Fprintf(a.Err, "  %s\n", r.Detail)
 		}
 	}
 }
@@ -289,7 +285,7 @@ func (m volumeMap) unplaced(j *state.Job, g state.GroupExplanation, subject stri
 				m.moveCommands(j, names, "NODE")
 		}
 	}
-	return placementError{errors.New(text)}
+	return errors.New(text)
 }
 
 // moveCommands returns the commands that move volumes, each on a new line. A directory must not be in use.

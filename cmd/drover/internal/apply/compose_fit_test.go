@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
 
@@ -101,7 +102,7 @@ func TestMovesThatLoseSomethingAreNamed(t *testing.T) {
 	j.TaskGroups[0].Networks = []state.Network{{ReservedPorts: []state.Port{{Value: 80}}}}
 
 	var out strings.Builder
-	warnOfMoves(&out, j, &state.PlanView{Outcome: &state.PlanOutcome{Moves: []state.PlannedMove{
+	warnOfMoves(&cli.App{Err: &out}, j, &state.PlanView{Outcome: &state.PlanOutcome{Moves: []state.PlannedMove{
 		{TaskGroup: "web", From: "m1"}, {TaskGroup: "queue", From: "m1", ImageVolumes: true}, {TaskGroup: "worker"},
 	}}})
 	want := `Warning: service "web" has to leave node m1, so its ports get another address.
@@ -123,7 +124,7 @@ func TestServicesThatFitNowhereAreNamed(t *testing.T) {
 	}
 
 	var out strings.Builder
-	warnOfUnplaced(&out, j, plan, false)
+	warnOfUnplaced(&cli.App{Err: &out}, j, plan, false)
 	if !strings.Contains(out.String(), `"migrate" fits on no`) || !strings.Contains(out.String(), `"web" fits on no`) {
 		t.Errorf("got %q", out.String())
 	}
@@ -154,7 +155,7 @@ func TestStartFirstThatLosesImageVolumesIsNamed(t *testing.T) {
 	}
 
 	var out strings.Builder
-	warnOfStartFirst(&out, j, plan, allocs)
+	warnOfStartFirst(&cli.App{Err: &out}, j, plan, allocs)
 	if strings.Count(out.String(), "Warning") != 1 || !strings.Contains(out.String(), `"queue"`) {
 		t.Errorf("got %q", out.String())
 	}

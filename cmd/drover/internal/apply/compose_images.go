@@ -1,13 +1,17 @@
 package apply
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // imageChange is a service of a Compose project that gets another image, or could.
@@ -15,6 +19,35 @@ type imageChange struct {
 	service  string
 	from, to string
 	withheld bool // it keeps from, although the tag has moved
+}
+
+// pinImages pins the jobs of a request. The leader refuses a tag that it cannot resolve, but a service that keeps its
+// build does not depend on its registry, so the request is then repeated without the tags of such services.
+func (o *applyOptions) pinImages(
+	ctx context.Context, a *cli.App, c *api.Client, req *api.JobPinRequest,
+) ([][]api.ImagePin, error) {
+	pins, err := o.pin.Pin(ctx, a, c, req)
+	refusal, ok := errors.AsType[*api.Error](err)
+	if !ok || refusal.Cause != cause.Unresolved || req.Pin != api.PinAuto {
+		return pins, err
+	}
+
+	keepsAny := false
+	for _, t := range tasksOf(o.projectJob) {
+		image, _ := t.TaskImage()
+		kept := o.keptImage(t)
+		if digestOf(image) != "" || digestOf(kept) == "" {
+			continue
+		}
+		if _, _, err := c.Image(ctx, image, api.QueryOptions{}); cli.IsNotFound(err) { // an import replaces the build
+			t.Config["image"], keepsAny = kept, true
+		}
+	}
+
+	if !keepsAny {
+		return nil, err
+	}
+	return o.pin.Pin(ctx, a, c, req)
 }
 
 // keepImages gives the project's services the builds that they run, instead of those that their tags have now. As with

@@ -123,7 +123,7 @@ func (o *applyOptions) warnOfMounts(a *cli.App) {
 	}
 
 	if o.storedProject != nil {
-		warnOfDroppedVolumes(a.Err, o.storedProject, o.projectJob)
+		warnOfDroppedVolumes(a, o.storedProject, o.projectJob)
 	}
 }
 

@@ -3,12 +3,12 @@ package apply
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
 
@@ -67,14 +67,14 @@ func effectsOf(j *state.Job, move state.PlannedMove) string {
 }
 
 // warnOfMoves names the services that lose their address or data because they cannot stay on their node.
-func warnOfMoves(w io.Writer, j *state.Job, plan *state.PlanView) {
+func warnOfMoves(a *cli.App, j *state.Job, plan *state.PlanView) {
 	if plan.Outcome == nil {
 		return
 	}
 
 	for _, move := range plan.Outcome.Moves {
 		if effects := effectsOf(j, move); effects != "" {
-			fmt.Fprintf(w, "Warning: service %q has to leave node %s, so %s.\n", move.TaskGroup, move.From, effects)
+			a.Warnf("service %q has to leave node %s, so %s.", move.TaskGroup, move.From, effects)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func alwaysStartsFirst(g state.TaskGroup) bool {
 }
 
 // warnOfStartFirst names the services that cannot pass on their image's volumes, because both versions run at once.
-func warnOfStartFirst(w io.Writer, j *state.Job, plan *api.JobPlanResponse, allocs []api.AllocListItem) {
+func warnOfStartFirst(a *cli.App, j *state.Job, plan *api.JobPlanResponse, allocs []api.AllocListItem) {
 	for _, g := range j.TaskGroups {
 		hasData := func(a api.AllocListItem) bool {
 			kept := func(t state.TaskState) bool { return t.ImageVolumes == state.ImageVolumesKept }
@@ -93,7 +93,7 @@ func warnOfStartFirst(w io.Writer, j *state.Job, plan *api.JobPlanResponse, allo
 				slices.ContainsFunc(slices.Collect(maps.Values(a.TaskStates)), kept)
 		}
 		if alwaysStartsFirst(g) && restarts(plan, g.Name) && slices.ContainsFunc(allocs, hasData) {
-			fmt.Fprintf(w, "Warning: service %q has order: start-first, so the data in its image's VOLUME is lost.\n",
+			a.Warnf("service %q has order: start-first, so the data in its image's VOLUME is lost.",
 				g.Name)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 )
@@ -41,7 +42,7 @@ func TestDroppedVolumeIsNamed(t *testing.T) {
 	}
 
 	var out strings.Builder
-	warnOfDroppedVolumes(&out, job("old"), job("new"))
+	warnOfDroppedVolumes(&cli.App{Err: &out}, job("old"), job("new"))
 	if got := out.String(); strings.Count(got, "Warning") != 1 || !strings.Contains(got, `"old"`) {
 		t.Errorf("got %q", got)
 	}

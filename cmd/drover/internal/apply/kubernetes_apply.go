@@ -76,6 +76,11 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 		return err
 	}
 
+	if o.git != nil && o.git.Unconfirmed && secrets.replacesValues() {
+		secrets.print(a, true)
+		return errUnconfirmed
+	}
+
 	if !o.dryRun {
 		if err := secrets.write(ctx, c); err != nil {
 			return err

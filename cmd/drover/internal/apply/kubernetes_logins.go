@@ -38,7 +38,7 @@ func (all secretChanges) pendingLogins() (pending []api.PendingLogin) {
 func (all secretChanges) logIn(ctx context.Context, a *cli.App, c *api.Client) {
 	for _, l := range all.pendingLogins() {
 		if err := logIn(ctx, a, c, l.Namespace, l.Host, l.RegistryCredentials); err != nil {
-			fmt.Fprintf(a.Err, "Warning: only workloads that name the pull secret use it for %s: %v\n", l.Host, err)
+			a.Warnf("only workloads that name the pull secret use it for %s: %v", l.Host, err)
 		}
 	}
 }

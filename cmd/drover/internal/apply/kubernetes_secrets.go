@@ -70,7 +70,7 @@ func (all secretChanges) awaitPods(
 			return err
 		}
 		if info.JobsHidden {
-			fmt.Fprintf(a.Err, "Warning: cannot wait for the jobs that use %s: the token may not read them.\n", s)
+			a.Warnf("cannot wait for the jobs that use %s: the token may not read them.", s)
 		}
 
 		for _, user := range info.Jobs {

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/state"
 )
 
 // maxCredentialFile is the servers' limit for all credentials of a source.
@@ -37,6 +38,9 @@ such as developer@shop also selects the stack's namespace.
 The command prints an age recipient for SOPS. For an SSH URL, it also prints a
 deploy key to add to the repository, and the host key that it has pinned. For a
 private repository with an HTTPS URL, use --password-stdin.
+
+If the stack already runs and the newest commit would change it, nothing is applied:
+the command prints the plan, and "drover stack resume" confirms it.
 
 To change a setting, run the command again with only that flag. The keys stay the
 same. A stored password or token is removed if its server changes. Flags after --
@@ -151,7 +155,34 @@ func (o *followOptions) run(ctx context.Context, a *cli.App, name string) error 
 	for _, w := range resp.Warnings {
 		fmt.Fprintln(a.Err, "Warning:", w)
 	}
+	if err := awaitPlan(ctx, a, c, &resp.Source); err != nil {
+		return err
+	}
 	return o.output.PrintNamed(a.Out, resp, name, func(w io.Writer) error { return writeFollowed(w, &resp.Source) })
+}
+
+// awaitPlan waits for the first run of a source whose stack exists, and updates src.
+func awaitPlan(ctx context.Context, a *cli.App, c *api.Client, src *api.StackSourceView) error {
+	if src.AppliedCommit != "" || src.Paused != "" {
+		return nil
+	}
+	q := api.QueryOptions{Namespace: src.Namespace}
+	if _, _, err := c.Stack(ctx, src.Name, q); cli.IsNotFound(err) {
+		return nil
+	}
+
+	// The repository may not have the deploy key yet.
+	if _, err := c.SyncStack(ctx, src.Name, api.WriteOptions{Namespace: src.Namespace}); err != nil {
+		a.Warnf("the repository could not be compared with the running stack yet: %v", err)
+		return nil
+	}
+
+	now, _, err := c.StackSource(ctx, src.Name, q)
+	if err != nil {
+		return fmt.Errorf("the stack follows the repository, but its plan cannot be read: %w", err)
+	}
+	*src = *now
+	return nil
 }
 
 func writeFollowed(w io.Writer, src *api.StackSourceView) error {
@@ -167,8 +198,12 @@ func writeFollowed(w io.Writer, src *api.StackSourceView) error {
 	}
 
 	next := "To apply the newest commit now, run: " + wording.Command("stack sync", src.Namespace, src.Name)
-	if src.Paused != "" {
-		next = "The stack is paused. To resume it, run: " + wording.Command("stack resume", src.Namespace, src.Name)
+	switch resume := wording.Command("stack resume", src.Namespace, src.Name); {
+	case src.Paused == state.SourcePausedByPlan:
+		writeSection(w, "Plan", src.LastRun.Output)
+		next = "\nThe stack is paused, because the repository differs from what runs. To apply the plan, run: " + resume
+	case src.Paused != "":
+		next = "The stack is paused. To resume it, run: " + resume
 	}
 	_, err := fmt.Fprintln(w, next)
 	return err

@@ -116,7 +116,7 @@ func newStackPause(a *cli.App) *cobra.Command {
 func newStackResume(a *cli.App) *cobra.Command {
 	return sourceCommand(a, &cobra.Command{
 		Use:     "resume <stack>",
-		Short:   "Apply the commits of a paused stack again",
+		Short:   "Apply the commits of a paused stack again, or confirm its plan",
 		Example: "  drover stack resume shop",
 	}, func(ctx context.Context, c *api.Client, name string) error {
 		if _, err := c.ResumeStack(ctx, name, api.WriteOptions{}); err != nil {

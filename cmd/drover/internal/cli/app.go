@@ -21,8 +21,9 @@ import (
 
 // App holds the state that all commands share: the standard streams, the global flags and the API client.
 type App struct {
-	In       io.Reader
-	Out, Err io.Writer
+	In        io.Reader
+	Out, Err  io.Writer
+	OnWarning func(text string) // if not nil, it also gets the text of each call of Warnf
 
 	Address       string
 	region        string
@@ -185,4 +186,13 @@ func (a *App) useColor(stream io.Writer) bool {
 func (a *App) warnStale(meta api.QueryMeta) {
 	fmt.Fprintf(a.Err, "Warning: the cluster has no leader. Showing the state known to the agent at %s as of %s ago.\n",
 		a.AgentURL(), meta.LastContact.Round(time.Second))
+}
+
+// Warnf prints a warning.
+func (a *App) Warnf(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	fmt.Fprintln(a.Err, "Warning:", text)
+	if a.OnWarning != nil {
+		a.OnWarning(text)
+	}
 }

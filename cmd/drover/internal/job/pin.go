@@ -69,7 +69,7 @@ func (p *PinOptions) Pin(
 	for _, job := range req.Jobs {
 		tags = append(tags, api.ImageQuestions(selectedTasks(req, job))...)
 	}
-	if req.Pin != api.PinOff && len(tags) == 0 && slices.ContainsFunc(req.Jobs, namesDigest) {
+	if req.Pin != api.PinOff && len(tags) == 0 && slices.ContainsFunc(req.Jobs, api.NamesDigest) {
 		// The servers then learn the platforms, for which a submission has little time. It reports any error itself.
 		_, _ = c.PinJobs(ctx, req)
 	}
@@ -86,19 +86,12 @@ func (p *PinOptions) Pin(
 	}
 
 	for _, w := range resp.Warnings {
-		fmt.Fprintln(a.Err, "Warning:", w)
+		a.Warnf("%s", w)
 	}
 	for i, job := range req.Jobs {
 		api.ApplyPins(job, resp.Pins[i])
 	}
 	return resp.Pins, nil
-}
-
-// namesDigest reports whether a task of a job has an image with a digest.
-func namesDigest(job *state.Job) bool {
-	return slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool {
-		return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return t.ImageDigest() != "" })
-	})
 }
 
 // Unresolved returns the tags that Pin has left in a job, for UncheckedImages.
