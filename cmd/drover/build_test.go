@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/api"
 )
 
 // fakeDocker builds and pushes the same image every time, and leaves a file when it has pushed.
@@ -40,7 +42,16 @@ func TestBuildsAreRecordedWithoutANewVersion(t *testing.T) {
 	dir := buildDirectory(t)
 	aloneInVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
-		const record = `// drover build: {"Digest":"sha256:000000000000"`
+		wantBuild := func(id string) {
+			t.Helper()
+			j, _, err := h.api.Job(t.Context(), id, api.QueryOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if builds := j.Release.Builds; len(builds) != 1 || builds[0].Digest != "sha256:000000000000" {
+				t.Errorf("job %s has the builds %+v", id, builds)
+			}
+		}
 
 		deploy := "deploy " + dir + " --name shop --image 127.0.0.1:1/shop --no-pin --detach"
 		h.wantOutput(deploy+" --env-file "+dir+"/large.env", 1, "the env file cannot be stored")
@@ -51,11 +62,11 @@ func TestBuildsAreRecordedWithoutANewVersion(t *testing.T) {
 		h.wantOutput(deploy, 0, "Registered")
 		h.wantOutput(deploy, 0, "unchanged")
 		h.wantOutput("deploy --name shop --env A=b --detach", 0)
-		h.wantOutput("job inspect --hcl shop", 0, record)
+		wantBuild("shop")
 
 		apply := "apply --no-pin -f " + dir + "/compose.yaml"
 		h.wantOutput(apply, 0, "Registered")
 		h.wantOutput(apply, 0, "unchanged")
-		h.wantOutput("job inspect --hcl stack", 0, record)
+		wantBuild("stack")
 	})
 }

@@ -147,7 +147,7 @@ describe("releases", () => {
     await button(dialog(), "Roll back").click();
     await dialog().getByText("has changed since this preview").waitFor();
     await confirm("Cancel");
-    await release("After v3").getByText("replicas").first().waitFor();
+    assert.equal(await release("After v3").count(), 0, "scaling is not a release");
   });
 
   test("no commit is named after a change outside Git", async () => {

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/state"
+)
+
+// commitAll commits the files of the test's directory, and returns the commit.
+func (h *storyCluster) commitAll() string {
+	h.t.Helper()
+	script := exec.Command("sh", "-ec", "git init -q; git add -A; "+
+		"git -c user.name=t -c user.email=t@example.com -c commit.gpgsign=false commit -qm release; git rev-parse HEAD")
+	script.Dir = h.tmp
+	out, err := script.Output()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// lastNumber returns the last version that a command has printed.
+func lastNumber(x cmdResult) string {
+	all := regexp.MustCompile(`(?:\bv|version )(\d+)`).FindAllStringSubmatch("v0 "+x.all(), -1)
+	return all[len(all)-1][1]
+}
+
+func TestPrintedNumberSelectsItsRelease(t *testing.T) {
+	need.Program(t, "git")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newReleaseCluster(t)
+		numbers, commits := map[string]string{}, map[string]string{}
+		release := func(name string, exitCode int) {
+			h.file("compose.yml", fmt.Sprintf("{name: shop, services: {web: {image: app:1, restart: always, "+
+				"environment: {NAME: %s}, deploy: {update_config: {failure_action: rollback}}, x-drover: {}, "+
+				"healthcheck: {test: [CMD, exit, '%d']}}}}", name, exitCode))
+			commits[name] = h.commitAll()
+			numbers[name] = lastNumber(h.pipe("", "apply --wait -f $TMP/compose.yml", exitCode, ""))
+		}
+		wantRow := func(name, result string) {
+			t.Helper()
+			row := fmt.Sprintf(`(?m)^\d+ +\S+ +1 +%s +\S+ +%s +`, commits[name][:7], regexp.QuoteMeta(result))
+			if out := h.must("stack", "status", "shop"); !regexp.MustCompile(row).MatchString(out) {
+				t.Errorf("no row matches %s:\n%s", row, out)
+			}
+		}
+
+		release("first", 0)
+		h.pipe("", "job scale shop web 2", 0, "")
+		wantRow("first", "succeeded (live)")
+		release("second", 0)
+		release("broken", 1)
+		wantRow("broken", "rolled back")
+		wantRow("second", "succeeded (live)")
+		release("third", 0)
+
+		for _, name := range []string{"first", "second", "third"} {
+			for _, to := range []string{numbers[name], commits[name]} {
+				h.pipe("", "stack revert shop --yes --to "+numbers["third"], 0, "")
+				h.pipe("", "stack revert shop --yes --to "+to, 0, "")
+				h.pipe("", "job inspect shop", 0, `"NAME": "`+name)
+			}
+			wantRow(name, "succeeded (live)")
+		}
+		h.pipe("", "stack revert shop --yes --to 1", 0, `Reverted stack "shop" to version 0`) // the scaling
+		h.pipe("", "stack revert shop --to 0123456", 1, "none of its stored versions is from commit 0123456")
+	})
+}
+
+func TestPrintedNumberIsThatOfTheStack(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newReleaseCluster(t)
+		release := func(id, name string) string {
+			h.file(id+".hcl", h.must("deploy", "app:1", "--name", id, "--env", "NAME="+name, "--print"))
+			return lastNumber(h.pipe("", "apply --wait --stack shop -f $TMP", 0, ""))
+		}
+
+		release("web", "first")
+		release("api", "first")
+		good := release("web", "good")
+		release("web", "bad")
+
+		h.pipe("", "stack revert shop --yes --to "+good, 0, "")
+		h.pipe("", "job inspect web", 0, `"NAME": "good"`)
+	})
+}
+
+func TestRecordOutlivesAnOversizedFile(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newReleaseCluster(t)
+		h.pipe("", "deploy app:1 --name web --detach", 0, "")
+		large := "#" + strings.Repeat("a", state.MaxSubmissionBytes) + "\n"
+		file := h.must("job", "inspect", "--hcl", "web") + large
+
+		for text, want := range map[string]state.ReleaseOrigin{file: state.FromDeploy, large + file: state.FromJobFile} {
+			h.pipe(text, "job run --detach -", 0, "the job file is not stored")
+			j, _, err := h.api.Job(t.Context(), "web", api.QueryOptions{})
+			if err != nil || j.Release.Origin != want {
+				t.Errorf("got %+v (%v), want the origin %q", j.Release, err, want)
+			}
+		}
+	})
+}
