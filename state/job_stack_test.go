@@ -149,7 +149,7 @@ func TestRevertStack(t *testing.T) {
 	}
 	h.must(h.applyCommand("shop", []*Job{testJob("a", 2), testJob("c", 1)}, "b"))
 	for i := range 2 * maxVersions {
-		h.must(RegisterJob{Job: testJob("a", i+3)})
+		h.must(RegisterJob{Job: testJob("a", i+3), Scales: true})
 	}
 	h.must(StopJob{Namespace: "default", JobID: "b", Purge: true})
 	h.mustFail(RevertStack{Namespace: "default", Name: "shop", Version: 7}, ErrNotFound)
@@ -161,7 +161,7 @@ func TestRevertStack(t *testing.T) {
 	if a := h.snap().Job("default", "a"); !a.SpecEqual(testJob("a", 1)) || a.Reason == "" {
 		t.Errorf("the job was not restored: %+v", a)
 	}
-	want := StackVersion{Version: 2, Reason: "reverted to version 0", Jobs: []StackJob{{"a", 14}, {"b", 1}}}
+	want := StackVersion{Version: 14, Reason: "reverted to version 0", Jobs: []StackJob{{"a", 14}, {"b", 1}}}
 	got := h.snap().Stack("default", "shop").Versions[0]
 	got.Time = 0
 	if cmp.Diff(want, got) != "" {
