@@ -285,13 +285,13 @@ func TestApplicationNamesOnlyTheCommitThatRuns(t *testing.T) {
 		apply("b", servedJob("web", "b.test"))
 		scaled := servedJob("web", "b.test")
 		scaled.TaskGroups[0].Count = 3
-		h.must(state.By{Actor: "bob", Command: state.RegisterJob{Job: scaled}})
+		h.must(state.By{Actor: "bob", Command: state.RegisterJob{Job: scaled, Scales: true}})
 		expect("scaling", `v1 "b" by alice`)
 		h.must(state.StopJob{Namespace: "default", JobID: "web"})
 		expect("a stop", `v1 "b" by alice`)
 
 		h.must(state.By{Actor: "bob", Command: state.RegisterJob{Job: servedJob("web", "a.test")}})
-		expect("a start of the older version", `v0 "a" by alice`)
+		expect("a start of the older version", `v3 "a" by bob`)
 		h.must(state.By{Actor: "bob", Command: state.RevertStack{Namespace: "default", Name: "site", Version: 0}})
 		apply("", servedJob("web", "c.test"))
 		if app := h.application("site"); app.Commit != "" || app.NewerRelease != nil {

@@ -43,13 +43,13 @@ func TestReleasesOfStack(t *testing.T) {
 		apply(testJob("app", 2), testJob("cache", 1))
 		const planPath = "/v1/revert-plan/shop?is_stack=true&to=0"
 		earlier := getJSON[appview.RollbackPlan](t, h, planPath)
-		h.must(state.RegisterJob{Job: testJob("app", 3)})
+		h.must(state.RegisterJob{Job: testJob("app", 3), Scales: true})
 
 		all := getJSON[appview.ReleaseList](t, h, "/v1/releases/shop?is_stack=true").Releases
-		if len(all) != 3 || !all[0].Drift || all[0].Changes[0].Settings[0].New != "3" {
-			t.Fatalf("got %+v, want the change to 3 replicas and two versions", all)
+		if len(all) != 2 || !all[0].Live || all[1].Live {
+			t.Fatalf("got %+v, want two versions, of which the scaled one is live", all)
 		}
-		if c := all[1].Changes; len(c) != 2 || c[0].Settings[0].New != "2" || !c[1].Starts {
+		if c := all[0].Changes; len(c) != 2 || c[0].Settings[0].New != "2" || !c[1].Starts {
 			t.Errorf("version 1: got %+v, want 2 replicas and a new job", c)
 		}
 
@@ -63,6 +63,12 @@ func TestReleasesOfStack(t *testing.T) {
 		}
 		if h.current().Job("default", "cache").Stop {
 			t.Error("the plan has stopped a job")
+		}
+
+		h.must(state.StopJob{Namespace: "default", JobID: "cache"})
+		all = getJSON[appview.ReleaseList](t, h, "/v1/releases/shop?is_stack=true").Releases
+		if !all[0].Drift || len(all[0].Changes) != 1 || !all[0].Changes[0].Stops {
+			t.Errorf("got %+v, want the stop of a job first", all)
 		}
 	})
 }

@@ -77,8 +77,14 @@ func TestFailedReleaseIsNotDescribedAsRunning(t *testing.T) {
 			broken.Group("web").Update.AutoRevert = tc.code == state.JobIsRolledBack
 			c.apply(tc.stack, broken)
 			app := c.await(tc.id, tc.code)
-			if *app.Release != 0 || app.NewerRelease == nil || app.DeployTime != before.DeployTime {
-				c.t.Errorf("%s: got v%d in %+v, want the first release", tc.id, *app.Release, app.ApplicationSummary)
+			runs, fixed := uint64(0), uint64(2)
+			isOlder := app.NewerRelease != nil && app.DeployTime == before.DeployTime
+			isRollback := tc.code == state.JobIsRolledBack
+			if isRollback { // which is a release of its own
+				runs, fixed = 2, 3
+			}
+			if *app.Release != runs || isOlder == isRollback {
+				c.t.Errorf("%s: got v%d in %+v, want v%d", tc.id, *app.Release, app.ApplicationSummary, runs)
 			}
 			if got := app.Processes[0].Image; !strings.Contains(got, "shop:1") {
 				c.t.Errorf("%s: got the image %q", tc.id, got)
@@ -87,7 +93,7 @@ func TestFailedReleaseIsNotDescribedAsRunning(t *testing.T) {
 			c.apply(tc.stack, rolling(tc.id, map[string]any{"image": "shop:3"}))
 			time.Sleep(time.Minute)
 			app = c.await(tc.id, state.JobIsServing)
-			if *app.Release != 2 || app.NewerRelease != nil || !strings.Contains(app.Processes[0].Image, "shop:3") {
+			if *app.Release != fixed || app.NewerRelease != nil || !strings.Contains(app.Processes[0].Image, "shop:3") {
 				c.t.Errorf("%s: after the fix, got v%d in %+v", tc.id, *app.Release, app)
 			}
 		}

@@ -42,7 +42,7 @@ func TestStackWithRotatedAndRenamedKey(t *testing.T) {
 		h.pipe(kubeSecret("password: sesame"), write, 0, "")
 		release("password")
 		h.pipe(kubeSecret("password: sesame2"), write+wait, 0, "secrets/login changed")
-		h.pipe("", "stack status shop", 0, "unchanged, with new values")
+		h.pipe("", "stack status shop", 0, `(live)  job "web": secrets/login changed`)
 
 		h.pipe(kubeSecret("password: sesame3"), write, 0, "")
 		h.pipe(kubeSecret("password: sesame2, renamed: sesame"), write+wait, 0, "") // no version follows

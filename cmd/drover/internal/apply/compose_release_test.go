@@ -32,13 +32,16 @@ func TestRevertSkipsFailedReleases(t *testing.T) {
 			})
 			history.Versions = append(history.Versions, &state.Job{
 				ID: "shop", Type: state.JobTypeService, Version: n, Rollout: &state.Rollout{Status: status},
-				TaskGroups: []state.TaskGroup{{Update: state.UpdateStrategy{FallBackTogether: tc.isRelease}}},
 			})
 		}
 
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var response any = history
+			if r.URL.Path == "/v1/job/shop" {
+				response = api.JobView{Job: history.Versions[0], Release: &state.Release{Extended: tc.isRelease}}
+			}
 			w.Header().Set("Content-Type", "application/json")
-			if err := json.NewEncoder(w).Encode(history); err != nil {
+			if err := json.NewEncoder(w).Encode(response); err != nil {
 				t.Error(err)
 			}
 		}))
