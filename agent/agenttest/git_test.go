@@ -127,7 +127,7 @@ func TestGitCrashingCommitIsTriedOnce(t *testing.T) {
 	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
 		crash := c.deploy("crash", "failed")
 		time.Sleep(twoPolls)
-		c.expect("one", 1, 2)
+		c.expect("one", 2, 2) // the rollback
 		c.awaitStatuses(crash, "pending failure")
 		c.expectHealth("warning shop: version 1 (commit " + crash[:7] + ") failed and was rolled back")
 
