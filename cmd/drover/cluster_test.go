@@ -45,6 +45,11 @@ func TestMain(m *testing.M) {
 		os.Exit(runtime.TemplateMain())
 	}
 	time.Local = time.UTC // makes the output independent of the host's time zone
+
+	// An apply of testdata would otherwise record the commit of this repository.
+	if dir, err := os.Getwd(); err != nil || os.Setenv("GIT_CEILING_DIRECTORIES", dir) != nil {
+		panic("cannot hide the repository from Git")
+	}
 	os.Exit(memdir.Run(m))
 }
 

@@ -45,7 +45,7 @@ func TestPrintedNumberSelectsItsRelease(t *testing.T) {
 		}
 		wantRow := func(name, result string) {
 			t.Helper()
-			row := fmt.Sprintf(`(?m)^\d+ +\S+ +1 +%s +\S+ +%s +`, commits[name][:7], regexp.QuoteMeta(result))
+			row := fmt.Sprintf(`(?m)^\d+ +\S+ +1 +%s +.+ +%s +`, commits[name][:7], regexp.QuoteMeta(result))
 			if out := h.must("stack", "status", "shop"); !regexp.MustCompile(row).MatchString(out) {
 				t.Errorf("no row matches %s:\n%s", row, out)
 			}
@@ -58,17 +58,16 @@ func TestPrintedNumberSelectsItsRelease(t *testing.T) {
 		release("broken", 1)
 		wantRow("broken", "rolled back")
 		wantRow("second", "succeeded (live)")
+		h.pipe("", "stack revert shop --yes --to 1", 0, `Reverted stack "shop" to version 0`) // the scaling
 		release("third", 0)
 
-		for _, name := range []string{"first", "second", "third"} {
-			for _, to := range []string{numbers[name], commits[name]} {
-				h.pipe("", "stack revert shop --yes --to "+numbers["third"], 0, "")
-				h.pipe("", "stack revert shop --yes --to "+to, 0, "")
+		for _, selectors := range []map[string]string{numbers, commits} {
+			for _, name := range []string{"first", "second", "third"} {
+				h.pipe("", "stack revert shop --yes --to "+selectors[name], 0, "")
 				h.pipe("", "job inspect shop", 0, `"NAME": "`+name)
+				wantRow(name, "succeeded (live)")
 			}
-			wantRow(name, "succeeded (live)")
 		}
-		h.pipe("", "stack revert shop --yes --to 1", 0, `Reverted stack "shop" to version 0`) // the scaling
 		h.pipe("", "stack revert shop --to 0123456", 1, "none of its stored versions is from commit 0123456")
 	})
 }
@@ -98,11 +97,16 @@ func TestRecordOutlivesAnOversizedFile(t *testing.T) {
 		large := "#" + strings.Repeat("a", state.MaxSubmissionBytes) + "\n"
 		file := h.must("job", "inspect", "--hcl", "web") + large
 
-		for text, want := range map[string]state.ReleaseOrigin{file: state.FromDeploy, large + file: state.FromJobFile} {
+		for want, text := range map[state.ReleaseOrigin]string{
+			state.FromDeploy: strings.Replace(file, "30s", "20s", 1), state.FromJobFile: large + file,
+		} {
 			h.pipe(text, "job run --detach -", 0, "the job file is not stored")
 			j, _, err := h.api.Job(t.Context(), "web", api.QueryOptions{})
-			if err != nil || j.Release.Origin != want {
-				t.Errorf("got %+v (%v), want the origin %q", j.Release, err, want)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if j.Release.Origin != want {
+				t.Errorf("got %+v, want the origin %q", j.Release, want)
 			}
 		}
 	})

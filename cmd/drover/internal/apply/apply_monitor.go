@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -51,6 +52,12 @@ func monitorAll(
 		if firstErr == nil {
 			firstErr = err
 		}
+	}
+
+	// The progress of the allocations names the versions of their jobs.
+	i := slices.IndexFunc(jobs, func(j api.JobRegisterResponse) bool { return j.Changed && job.IsRenumbered(&j) })
+	if i >= 0 && firstErr == nil {
+		fmt.Fprintf(a.Out, "Stack %q is at version %d.\n", jobs[i].Stack, jobs[i].StackVersion)
 	}
 	return firstErr
 }

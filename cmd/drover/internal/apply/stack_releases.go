@@ -127,12 +127,7 @@ const minCommitDigits = 7
 func findRelease(releases []appview.Release, name string) (uint64, error) {
 	number, err := strconv.ParseUint(strings.TrimPrefix(name, "v"), 10, 64)
 	if err == nil && len(name) < minCommitDigits {
-		isStored := slices.ContainsFunc(releases, func(r appview.Release) bool { return r.Version == number })
-		scaled := slices.IndexFunc(releases, func(r appview.Release) bool { return slices.Contains(r.Scalings, number) })
-		if !isStored && scaled >= 0 {
-			return releases[scaled].Version, nil
-		}
-		return number, nil
+		return unscaled(releases, number), nil
 	}
 
 	wanted, wantsDirty := strings.CutSuffix(strings.ToLower(name), "-dirty")
@@ -146,7 +141,8 @@ func findRelease(releases []appview.Release, name string) (uint64, error) {
 	for i, r := range releases {
 		for commit := range strings.SplitSeq(r.Commit, ", ") {
 			commit, dirty := strings.CutSuffix(commit, "-dirty")
-			if commit == "" || !(strings.HasPrefix(commit, wanted) || strings.HasPrefix(wanted, commit)) {
+			matches := strings.HasPrefix(commit, wanted) || strings.HasPrefix(wanted, commit)
+			if commit == "" || !matches {
 				continue
 			}
 
@@ -166,6 +162,16 @@ func findRelease(releases []appview.Release, name string) (uint64, error) {
 		return 0, fmt.Errorf("none of its stored versions is from commit %s", name)
 	}
 	return best.Version, nil
+}
+
+// unscaled returns the release that a number selects. That of a scaling selects the release that was scaled.
+func unscaled(releases []appview.Release, number uint64) uint64 {
+	isStored := slices.ContainsFunc(releases, func(r appview.Release) bool { return r.Version == number })
+	i := slices.IndexFunc(releases, func(r appview.Release) bool { return slices.Contains(r.Scalings, number) })
+	if isStored || i < 0 {
+		return number
+	}
+	return releases[i].Version
 }
 
 func hasSucceeded(r appview.Release) bool {

@@ -71,7 +71,7 @@ func (f *MonitorOptions) newMonitor(
 		jobWatcher: newJobWatcher(a, c, resp.Namespace, resp.ID), version: resp.Version,
 		versions: map[uint64]*state.Job{},
 		finished: resp.FinishedAt != 0, pruned: f.Pruned,
-		renumbered: isRenumbered(resp),
+		renumbered: IsRenumbered(resp),
 	}
 	m.goal, m.failFast = verdict.Deployed, f.FailFast
 	m.verbose, m.scale = f.verbose, f.scale

@@ -163,7 +163,7 @@ func WriteRegistration(w io.Writer, resp *api.JobRegisterResponse) {
 
 	// A job in a stack is reverted by the stack's number.
 	version := fmt.Sprintf("version %d", resp.Version)
-	if isRenumbered(resp) {
+	if IsRenumbered(resp) {
 		version = fmt.Sprintf("version %d of stack %q", resp.StackVersion, resp.Stack)
 	}
 
@@ -183,7 +183,7 @@ func WriteRegistration(w io.Writer, resp *api.JobRegisterResponse) {
 	}
 }
 
-// isRenumbered reports whether a job's stack has another number for the registered version.
-func isRenumbered(resp *api.JobRegisterResponse) bool {
+// IsRenumbered reports whether a job's stack has another number for the registered version.
+func IsRenumbered(resp *api.JobRegisterResponse) bool {
 	return resp.Stack != "" && resp.StackVersion != resp.Version
 }
