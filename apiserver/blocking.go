@@ -160,7 +160,8 @@ func watchJob(c *call) watchFor {
 	return watchFor{
 		keys: []state.Key{state.KeyJob(ns, id), state.KeyJobAllocs(ns, id), state.KeyNodes()},
 		changed: func(snap *state.Snapshot, since uint64) bool {
-			return jobChanged(snap, since, state.JobKey{Namespace: ns, ID: id})
+			return jobChanged(snap, since, state.JobKey{Namespace: ns, ID: id}) ||
+				snap.ReleaseChangedSince(ns, id, since)
 		},
 	}
 }
@@ -180,7 +181,7 @@ func watchJobAndRuns(c *call) watchFor {
 					return true
 				}
 			}
-			return false
+			return snap.ReleaseChangedSince(ns, id, since)
 		},
 	}
 }

@@ -147,6 +147,17 @@ func (s *Snapshot) Release(j *Job) Release {
 	return InferRelease(j, s.fileBefore(j), Release{})
 }
 
+// ReleaseChangedSince reports whether the record of a job's current version was written after a Raft index. That can
+// happen without any change of the job.
+func (s *Snapshot) ReleaseChangedSince(namespace, id string, index uint64) bool {
+	j := s.Job(namespace, id)
+	if j == nil {
+		return false
+	}
+	row := tableOf[VersionSubmission](s).get(versionKey(namespace, id, j.Version))
+	return row != nil && row.ModifyIndex > index
+}
+
 func (s *Snapshot) storedRelease(namespace, id string, version uint64) *Release {
 	if row := tableOf[VersionSubmission](s).get(versionKey(namespace, id, version)); row != nil {
 		return row.Release
