@@ -92,6 +92,8 @@ type JobRegisterResponse struct {
 	ParameterizedJob bool `json:",omitempty"`
 	// Override is set if the request has set the count of a group that is scaled automatically.
 	Override *ScalingOverride `json:",omitempty"`
+	// DeclaredCount is set if ScaleRequest.Auto has returned a group without a scaling block to the count in its file.
+	DeclaredCount *int `json:",omitempty"`
 
 	// Stack is the job's stack, if the newest version of that has this version of the job. StackVersion is its number.
 	Stack        string `json:",omitempty"`

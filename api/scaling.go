@@ -15,7 +15,7 @@ type ScaleRequest struct {
 	Target         map[string]string `json:",omitempty"` // {"Group": name}; optional when the job has one group
 	JobModifyIndex uint64            `json:",omitempty"` // must match the stored job's; 0 disables the check
 	Message        string            `json:",omitempty"` // stored with the scaling event
-	Auto           bool              `json:",omitempty"` // instead of Count: end the override
+	Auto           bool              `json:",omitempty"` // instead of Count: end the override, or return to the file's count
 }
 
 // JobScaleStatus describes the counts of a job. It extends the response of Nomad's API.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 )
@@ -19,18 +20,42 @@ const maxOriginAttempts = 32
 // manifests as for job files.
 const onlyJobFiles = "this is accepted from job files, but an apply of manifests will be refused because "
 
-// attachOrigin gives a job from the request's manifests its origin and the count that it keeps.
+// attachOrigin gives a job the counts that it keeps, and its origin if it comes from the request's manifests.
 func (req *applyEnvelope) attachOrigin(snap *state.Snapshot, job *state.Job) error {
-	if req.Manifests == nil {
+	stored := snap.Job(job.Namespace, job.ID)
+	if req.Manifests != nil {
+		req.Manifests.Attach(job)
+	}
+
+	job.InheritCount(stored)
+	if job.Origin == nil && job.DeclaredCounts == nil {
 		return nil
 	}
 
-	stored := snap.Job(job.Namespace, job.ID)
-	req.Manifests.Attach(job, stored)
+	hint := "return to the file's count with " + wording.InlineCommand("job scale", job.Namespace, job.ID, "GROUP", "auto")
+	if job.Origin != nil && job.Origin.KeepCount {
+		hint = "set replicas"
+	}
 	if err := job.ValidateScaled(stored); err != nil {
-		return api.NewError(api.CodeInvalid, "set replicas", "job %q cannot keep its count: %s", job.ID, err)
+		return api.NewError(api.CodeInvalid, hint, "job %q cannot keep its count: %s", job.ID, err)
 	}
 	return nil
+}
+
+// keptCounts describes the groups of a release that keep a count that a user has set.
+func keptCounts(job *state.Job) (warnings []string) {
+	if job.Origin != nil && job.Origin.KeepCount { // its manifest has no count to return to
+		return nil
+	}
+
+	for _, g := range job.TaskGroups {
+		if declared := job.DeclaredCount(&g); declared != g.Count {
+			warnings = append(warnings, fmt.Sprintf("group %q of job %q stays scaled to %d; to return to the file's "+
+				"count of %d, run %s", g.Name, job.ID, g.Count, declared,
+				wording.InlineCommand("job scale", job.Namespace, job.ID, g.Name, "auto")))
+		}
+	}
+	return warnings
 }
 
 // complete gives a parsed job its pins and what it keeps of the stored job. It refuses to repeat a Kubernetes Job.
@@ -47,7 +72,7 @@ func (req *applyEnvelope) complete(snap *state.Snapshot, job *state.Job, text *s
 		req.undescribed = append(req.undescribed, job)
 		notes.warnings = origin.Complete(job, stored)
 	}
-	notes.warnings = append(notes.warnings, apply.KeepPods(snap, job)...)
+	notes.warnings = slices.Concat(notes.warnings, keptCounts(job), apply.KeepPods(snap, job))
 
 	refusal := apply.CheckRepeat(snap, job, text, isManifest)
 	if refusal != nil || !isUndescribed {

@@ -154,7 +154,7 @@ func specOf(old *state.Job) *state.Job {
 	j := *old
 	j.ClearClusterFields()
 	j.Version, j.CreateIndex = old.Version, old.CreateIndex // identify the source version, for ResolveNetworks
-	j.Origin = old.Origin
+	j.Origin, j.DeclaredCounts = old.Origin, old.DeclaredCounts
 	return &j
 }
 

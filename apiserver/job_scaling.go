@@ -126,7 +126,7 @@ func scaledGroup(j *state.Job, req *api.ScaleRequest) (*state.TaskGroup, error) 
 	if j.Stop {
 		return nil, api.NewError(api.CodeConflict, "start it first: "+jobCommand("start", j), "job %s is stopped", j.ID)
 	}
-	if state.OnEveryNode(j.Type) && (req.Auto || *req.Count > 1) {
+	if state.OnEveryNode(j.Type) && !req.Auto && *req.Count > 1 {
 		return nil, api.NewError(api.CodeInvalid,
 			"use constraints to select its nodes, or stop it: "+jobCommand("stop", j),
 			"job %s is a %s job, which runs on every eligible node; its count can only be 0 or 1", j.ID, j.Type)
@@ -137,8 +137,8 @@ func scaledGroup(j *state.Job, req *api.ScaleRequest) (*state.TaskGroup, error) 
 	}
 	g := &j.TaskGroups[i]
 	switch s := g.Scaling; {
-	case req.Auto && !s.Automatic():
-		return nil, api.NewError(api.CodeInvalid, "add an enabled scaling block: see `drover explain scaling`",
+	case req.Auto && s != nil && !s.Automatic():
+		return nil, api.NewError(api.CodeInvalid, "enable its scaling block: see `drover explain scaling`",
 			"group %q of job %s is not scaled automatically", g.Name, j.ID)
 	case !req.Auto && s != nil && (*req.Count < s.Min || *req.Count > s.Max):
 		return nil, api.NewError(api.CodeInvalid,
@@ -150,13 +150,18 @@ func scaledGroup(j *state.Job, req *api.ScaleRequest) (*state.TaskGroup, error) 
 
 // scaleByVersion scales a group without a scaling block, whose count is part of the job's version.
 func (c *call) scaleByVersion(req *api.ScaleRequest) (*api.JobRegisterResponse, error) {
-	return c.updateJob(req, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) {
+	count := req.Count
+	out, err := c.updateJob(req, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) {
 		g, err := scaledGroup(old, req)
 		if err != nil {
 			return nil, err
 		}
+		if req.Auto {
+			count = new(old.DeclaredCount(g))
+		}
+
 		isHeld := old.Rollout.AwaitsBefore() || old.Hold != nil
-		if isHeld && *req.Count == g.Count && old.CountInForce(g) != g.Count {
+		if isHeld && *count == g.Count && old.CountInForce(g) != g.Count {
 			return nil, api.NewError(api.CodeConflict, "revert the job first",
 				"version %d has that count, but keeps %d until its before_deploy command or hook succeeds",
 				old.Version, old.CountInForce(g))
@@ -164,10 +169,15 @@ func (c *call) scaleByVersion(req *api.ScaleRequest) (*api.JobRegisterResponse, 
 
 		j := specOf(old)
 		j.TaskGroups = slices.Clone(j.TaskGroups)
-		j.Group(g.Name).Count = *req.Count
-		j.Reason = fmt.Sprintf("group %q scaled from %d to %d", g.Name, g.Count, *req.Count)
+		j.Group(g.Name).Count = *count
+		j.Reason = fmt.Sprintf("group %q scaled from %d to %d", g.Name, g.Count, *count)
 		return j, nil
 	})
+
+	if err == nil && req.Auto {
+		out.DeclaredCount = count
+	}
+	return out, err
 }
 
 // groupOf returns the index of the named task group, or of the job's only group if name is "".
@@ -226,13 +236,14 @@ func readScaleStatus(c *call, snap *state.Snapshot) (*api.JobScaleStatus, error)
 // groupScaleStatus returns the part of a group's status that is stored in the job.
 func groupScaleStatus(snap *state.Snapshot, j *state.Job, g *state.TaskGroup, now int64) api.GroupScaleStatus {
 	status := api.GroupScaleStatus{
-		Desired: j.CountInForce(g), Declared: g.Count, Scaling: g.Scaling, Events: []api.ScalingEvent{},
+		Desired: j.CountInForce(g), Declared: j.DeclaredCount(g), Scaling: g.Scaling,
+		Events: []api.ScalingEvent{},
 	}
 	if state.OnEveryNode(j.Type) {
 		status.Desired = snap.Wanted(j, g)
 	}
 	scale, scaled := j.Scaled[g.Name]
-	if scaled {
+	if scaled && g.Scaling != nil {
 		status.Declared = scale.Declared
 	}
 	if o := j.ActiveOverride(g.Name, now); o != nil && g.Scaling.Automatic() {

@@ -108,21 +108,46 @@ func TestInvalidSchedule(t *testing.T) {
 	}
 }
 
+func TestStoppedScheduleSurvivesReleases(t *testing.T) {
+	w := newScheduledWorld(t)
+	stop := func() { w.must(state.StopJob{Namespace: "default", JobID: "web-report", Time: w.now}) }
+	stop()
+	w.deploy("v1")
+	w.wantScheduled("")
+
+	w.deploy("v2")
+	w.exit(0)
+	w.respond(state.PreparationStatus{Ready: true})
+	w.wantScheduled("")
+	if !w.periodic().Stays() {
+		t.Error("garbage collection would delete the job, and the next release would start it")
+	}
+
+	w.must(state.RegisterJob{Job: w.periodic(), Time: w.now})
+	w.wantScheduled("v2")
+	w.deploy("v2")
+	w.wantScheduled("v2")
+
+	stop()
+	w.applyEdited(func(j *state.Job) { j.TaskGroups[1].Schedule = &state.GroupSchedule{Cron: "@hourly"} })
+	w.wantScheduled("v2")
+}
+
 func TestScheduleStopsWithItsJob(t *testing.T) {
 	w := newScheduledWorld(t)
 	w.must(state.StopJob{Namespace: "default", JobID: "web-report", Time: w.now})
-	w.scale(2)
-	w.settle()
-	w.deploy("v1")
-	w.wantScheduled("v1")
 
 	w.must(state.StopJob{Namespace: "default", JobID: "web", Time: w.now})
-	w.wantScheduled("")
+	if w.periodic().Stays() {
+		t.Error("the periodic job would outlive its job")
+	}
 	w.settle()
 	w.deploy("v2")
 	w.wantScheduled("")
 	w.exit(0)
 	w.wantScheduled("v2")
+	w.must(state.StopJob{Namespace: "default", JobID: "web", Time: w.now})
+	w.wantScheduled("")
 
 	w.must(state.StopJob{Namespace: "default", JobID: "web", Purge: true, Time: w.now})
 	if j := w.periodic(); j != nil && !j.Purge {

@@ -136,6 +136,12 @@ type Job struct {
 	// FailFastRequested applies update.fail_fast to all groups in this version's deployment. Set by the cluster. From
 	// level 8 on.
 	FailFastRequested bool `json:",omitempty"`
+	// DeclaredCounts has the count in the job's file for each group without a scaling block that a user has scaled to
+	// another count. Set by the cluster. From level 8 on.
+	DeclaredCounts map[string]int `json:",omitempty"`
+	// Paused is set if a user has stopped this job for a GroupSchedule. Releases then update it without starting it. Set
+	// by the cluster. From level 8 on.
+	Paused bool `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -481,7 +487,7 @@ func (j *Job) ClearClusterFields() {
 	j.Defaults, j.PodVariables, j.PolicyChanged = 0, nil, false
 	j.Origin, j.AdoptedPods, j.OneOff = nil, nil, nil
 	j.ImagePlatforms, j.ScheduleOf, j.TriedImages = nil, "", nil
-	j.FailFastRequested = false
+	j.FailFastRequested, j.DeclaredCounts, j.Paused = false, nil, false
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

@@ -49,6 +49,7 @@ func (c RegisterJob) info() commandInfo {
 			needs(feature.IngressOptions, c.Job.hasIngressOptions()),
 			needsRelease(c.Release),
 			needs(feature.SourcePauses, c.PausesSource),
+			needs(feature.KeptOperations, c.Job.hasDeclaredCounts()),
 		)
 		s.object = "job " + c.Job.Namespace + "/" + c.Job.ID
 	}
@@ -305,6 +306,9 @@ func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) Regist
 		j.PodVariables = old.PodVariables // new values would start a deployment, even during a pause
 		j.FailFastRequested = old.FailFastRequested && old.Rollout != nil && !old.Rollout.Ended()
 	}
+	if t.next.meta.Level >= feature.KeptOperations {
+		j.DeclaredCounts = declaredCountsFor(old, spec, scales)
+	}
 	j.Cause = why.AtLevel(t.next.meta.Level)
 	j.Hold = t.holdFor(old, &j, scales)
 	j.StartIndex = t.startIndex(old, &j)
@@ -395,9 +399,9 @@ func (t *tx) restartJob(old *Job) RegisterJobResult {
 	j := *old
 	if old.Purge { // the job starts over
 		j.restoreDeclaredCounts()
-		j.Scaled, j.Replaces = nil, nil
+		j.Scaled, j.DeclaredCounts, j.Replaces = nil, nil, nil
 	}
-	j.Stop, j.Purge, j.ReplacedBy = false, false, nil
+	j.Stop, j.Purge, j.Paused, j.ReplacedBy = false, false, false, nil
 	j.Hold = old.holdAfterStart()
 	j.PurgeIndex = t.purgeIndex(old)
 	j.Runs = t.nextRuns(old, old)
@@ -415,6 +419,7 @@ func registerResult(j *Job, changed bool) RegisterJobResult {
 
 func (c StopJob) apply(t *tx) (any, error) {
 	defer t.recordStop(c.Namespace, c.JobID)
+	defer t.setPaused(c.Namespace, c.JobID, !c.Purge)
 	return c.stop(t)
 }
 

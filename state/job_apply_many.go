@@ -58,6 +58,7 @@ func (c ApplyJobs) info() commandInfo {
 		level = max(level, needs(feature.NewerImages, a.Job.usesImagePolicy()))
 		level = max(level, needs(feature.IngressOptions, a.Job.hasIngressOptions()))
 		level = max(level, needsRelease(a.Release))
+		level = max(level, needs(feature.KeptOperations, a.Job.hasDeclaredCounts()))
 	}
 	info := commandInfo{
 		kind: "ApplyJobs", level: level, at: c.Time, request: c.RequestID,
@@ -294,6 +295,7 @@ func (t *tx) registerIn(stack string, a AppliedJob) error {
 		return err
 	}
 	t.updateOrigin(spec)
+	t.updateDeclaredCounts(spec)
 	t.joinStack(spec.Namespace, spec.ID, stack)
 	return nil
 }

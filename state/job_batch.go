@@ -125,11 +125,11 @@ func (j *Job) Kept() time.Duration { return cmp.Or(j.KeepFor, DefaultKeepFor) }
 
 // Stays reports whether the job is retained until it is stopped, even without running allocations. A service with a
 // count of 0 may be scaled up again, and a system job also applies to future nodes. Runs of a periodic or parameterized
-// job are not retained. A job that awaits its first start is retained until it is purged. So is a Kubernetes Job
-// without KeepFor, which the next apply would run again.
+// job are not retained. A job that awaits its first start is retained until it is purged. So are a paused schedule
+// and a Kubernetes Job without KeepFor, which the next apply would run again.
 func (j *Job) Stays() bool {
 	lasts := j.Type != JobTypeBatch || j.isKubernetesJob() && j.KeepFor == 0
-	return !j.Stop && lasts && j.ParentID == "" || j.NeverStarted()
+	return !j.Stop && lasts && j.ParentID == "" || j.NeverStarted() || j.Paused
 }
 
 // retainedAt reports whether it is too early to remove the job, which may have been registered again since the leader

@@ -147,12 +147,15 @@ func (j *Job) inheritedOrigin() *Origin {
 	return j.Origin
 }
 
-// InheritCount gives a job whose manifest sets no replicas the counts of the stored job, which may be nil.
+// InheritCount gives a release the counts that it keeps of the stored job, which may be nil: those that a user has set
+// while the file's count is unchanged, and all if it comes from a manifest that sets no replicas.
 func (j *Job) InheritCount(stored *Job) {
-	if j.Origin == nil || !j.Origin.KeepCount || stored == nil || stored.Stop {
+	if stored == nil || stored.Stop {
 		return
 	}
-	if stored.Origin != nil && stored.Origin.Kind != j.Origin.Kind {
+	j.keepScaledCounts(stored)
+
+	if !j.omitsCount() || stored.Origin != nil && stored.Origin.Kind != j.Origin.Kind {
 		return
 	}
 

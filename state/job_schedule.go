@@ -3,6 +3,8 @@ package state
 import (
 	"fmt"
 	"slices"
+
+	"github.com/drover-io/drover/state/feature"
 )
 
 // A group of a service job can run on a schedule. It has no allocations in that job. Instead, the cluster registers it
@@ -90,15 +92,54 @@ func (t *tx) syncSchedules(namespace, id string) {
 		if old.ScheduleOf == id && old.Periodic != nil && wanted[old.ID] == nil {
 			// It fails only for a job that does not exist.
 			_, _ = StopJob{Namespace: namespace, JobID: old.ID, Purge: j.Purge}.apply(t)
+			t.setPaused(namespace, old.ID, old.Paused) // this stop is not a user's
 		}
 	}
 
 	for _, name := range sortedKeys(wanted) {
 		// Another job can have the name only if the user has deleted this one during a deployment that removes it.
 		if old := t.next.Job(namespace, name); old == nil || old.ScheduleOf == id {
-			RegisterJob{Job: wanted[name]}.register(t, old)
+			t.registerSchedule(old, wanted[name])
 			t.joinStack(namespace, name, j.Stack)
 		}
+	}
+}
+
+// schedules reports whether the job has the scheduled group that a periodic job runs.
+func (j *Job) schedules(id string) bool {
+	return slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool {
+		return g.Schedule != nil && j.ScheduleID(g.Name) == id
+	})
+}
+
+// registerSchedule stores the periodic job of a group in place of old, which may be nil. One that is paused gets the
+// new code too, but stays paused unless its cron expression has changed.
+func (t *tx) registerSchedule(old, spec *Job) {
+	staysPaused := old != nil && old.Paused && old.Periodic.Spec == spec.Periodic.Spec
+	if staysPaused && old.SpecEqual(spec) {
+		return
+	}
+
+	RegisterJob{Job: spec}.register(t, old)
+	if staysPaused {
+		_, _ = StopJob{Namespace: spec.Namespace, JobID: spec.ID}.apply(t) // it fails only for a missing job
+	}
+}
+
+// setPaused sets Job.Paused, if the job runs a scheduled group.
+func (t *tx) setPaused(namespace, id string, paused bool) {
+	old := t.next.Job(namespace, id)
+	if t.next.meta.Level < feature.KeptOperations || old == nil || old.ScheduleOf == "" || old.Periodic == nil {
+		return
+	}
+
+	// Once the group is removed or its job is stopped, no release would start it.
+	owner := t.next.Job(namespace, old.ScheduleOf)
+	paused = paused && owner != nil && !owner.Stop && owner.schedules(id)
+	if paused != old.Paused {
+		j := *old
+		j.Paused = paused
+		t.putJob(&j)
 	}
 }
 

@@ -153,8 +153,11 @@ func TestGitStoppedScheduleIsDrift(t *testing.T) {
 		c.expectHealth()
 
 		c.must(c.client().StopJob(t.Context(), "shop-backup", false, api.WriteOptions{}))
-		c.expectHealth(`Job "shop-backup" was stopped`)
-		c.must(c.sync())
 		c.expectHealth()
+		c.must(c.sync())
+		c.awaitResult(commit, "deployed")
+		if j, _, err := c.client().Job(t.Context(), "shop-backup", api.QueryOptions{}); err != nil || !j.Stop {
+			t.Errorf("the sync has started the schedule: %v", err)
+		}
 	})
 }

@@ -163,7 +163,8 @@ func TestUndescribedApplyChangesNothing(t *testing.T) {
 func TestRemovedReplicasAreReported(t *testing.T) {
 	web := docs("").app("web", "web")
 	a := web.over(t, web.with("spec: {temp", "spec: {replicas: 3, temp"), true)
-	a.Attach(a.Jobs[0], a.Stored[0])
+	a.Attach(a.Jobs[0])
+	a.Jobs[0].InheritCount(a.Stored[0])
 	wantVerdict(t, a, "kubectl would reset it")
 }
 

@@ -60,7 +60,7 @@ func applyOf(t *testing.T, r *Result) origin.Apply {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.Attach(j, nil)
+		a.Attach(j)
 		a.Jobs = append(a.Jobs, j)
 	}
 	return a

@@ -57,7 +57,8 @@ func TestFixedCountIsNoAutoscaler(t *testing.T) {
 	for _, count := range []int{3, 0} {
 		scaled := &a.Stored[0].TaskGroups[0]
 		scaled.Count, scaled.Scaling = count, nil
-		a.Attach(a.Jobs[0], a.Stored[0])
+		a.Attach(a.Jobs[0])
+		a.Jobs[0].InheritCount(a.Stored[0])
 		g := a.Jobs[0].TaskGroups[0]
 		if a.Jobs[0].ValidateScaled(a.Stored[0]) == nil {
 			t.Errorf("%d pods become %d, with the bounds %+v", count, g.Count, g.Scaling)

@@ -57,11 +57,10 @@ func (r *Refusal) Problem() string {
 // Remedy returns the remedies as sentences, without the last period.
 func (r *Refusal) Remedy() string { return strings.Join(r.Remedies, ". ") }
 
-// Attach gives a job its origin, if it comes from the manifests, and the count that it keeps. stored may be nil.
-func (m *Manifests) Attach(j, stored *state.Job) {
+// Attach gives a job its origin, if it comes from the manifests.
+func (m *Manifests) Attach(j *state.Job) {
 	if record := m.Origins[keyOf(j)]; record != nil {
 		j.Origin = record
-		j.InheritCount(stored)
 	}
 }
 

@@ -135,6 +135,7 @@ const (
 	GrowingVolumes    = 8 // a new volume without a size is a pool volume that its node grows
 	Healing           = 8 // a release that crashes before it has acknowledged a write is undone with its data
 	KeptImageVolumes  = 8 // an image's VOLUME in a service with one replica is a volume
+	KeptOperations    = 8 // counts that a user has set, and schedules that a user has stopped, survive a release
 	OlderVersionMoves = 8 // a group with max_parallel = 0 is moved and healed with the version that it runs
 	ReleaseRecords    = 8 // job versions have a state.Release, and each one in a stack is a version of the stack
 	Restarts          = 8 // the leader carries out restarts of jobs and rebalancings

@@ -83,20 +83,22 @@ describe("releases", () => {
     await dialog().getByText("has changed since this preview").waitFor();
     await confirm("Cancel");
 
+    await cluster.workspace.drover("job scale blog auto --namespace shop --detach");
+    await open("blog");
     await button(release("v0"), "Roll back…").click();
     await confirm("Roll back");
-    await release("v3").getByText("Reverted to version 0").waitFor();
+    await release("v4").getByText("Reverted to version 0").waitFor();
     await assert.rejects(get("volume-restore/blog-data"), /no restore/);
   });
 
   test("a failed release shows why, and that it was rolled back", async () => {
-    // Until then, the version to return to is the one that was scaled to 0.
-    await waitUntil("v3 is deployed", async () => (await get("job/blog/deployment")).Status === "successful", 60_000);
+    // Until then, the version to return to is the one that was scaled.
+    await waitUntil("v4 is deployed", async () => (await get("job/blog/deployment")).Status === "successful", 60_000);
     await cluster.workspace.drover("deploy registry.example.com/acme/payments:1 --name blog --namespace shop --detach");
-    await release("v4").getByText("Failed and rolled back").waitFor();
-    await release("v4").locator("p.failed").waitFor();
-    await button(release("v4"), "Roll back…").click();
-    await dialog().getByText("Version 4 failed when it was deployed").waitFor();
+    await release("v5").getByText("Failed and rolled back").waitFor();
+    await release("v5").locator("p.failed").waitFor();
+    await button(release("v5"), "Roll back…").click();
+    await dialog().getByText("Version 5 failed when it was deployed").waitFor();
     await confirm("Cancel");
   });
 

@@ -69,6 +69,8 @@ func MatchingCommit(snap *state.Snapshot, namespace string, jobs []state.StackJo
 
 // specifiesSame reports whether two versions of a job differ only in what the cluster adds to its file.
 func specifiesSame(a, b *state.Job) bool {
-	written := func(j *state.Job) *state.Job { return jobchange.WithoutConfinement(images.WithoutDigests(j)) }
+	written := func(j *state.Job) *state.Job {
+		return jobchange.WithoutConfinement(images.WithoutDigests(j.WithDeclaredCounts()))
+	}
 	return written(a).SpecEqual(written(b))
 }

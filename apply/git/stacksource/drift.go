@@ -8,7 +8,7 @@ import (
 )
 
 // Drift lists how a stack differs from the last commit that was applied, as in `job "web" was stopped`. A changed image
-// digest, an automatic rollback and scaling are not drift.
+// digest and an automatic rollback are not drift, and neither are scaling and a paused schedule.
 func Drift(snap *state.Snapshot, src *state.StackSource) (changes []string) {
 	if src.Applied == nil {
 		return nil
@@ -22,10 +22,6 @@ func Drift(snap *state.Snapshot, src *state.StackSource) (changes []string) {
 		known[m.id] = true
 		if m.change != "" {
 			changes = append(changes, fmt.Sprintf("job %q %s", m.id, m.change))
-			continue
-		}
-		for _, id := range stoppedSchedules(snap, m.current) {
-			changes = append(changes, fmt.Sprintf("job %q was stopped", id))
 		}
 	}
 	for j := range snap.JobsOfStack(src.Namespace, src.Name) {
@@ -34,24 +30,6 @@ func Drift(snap *state.Snapshot, src *state.StackSource) (changes []string) {
 		}
 	}
 	return changes
-}
-
-// stoppedSchedules returns the jobs for the scheduled groups of j that a user has stopped. j may be nil.
-func stoppedSchedules(snap *state.Snapshot, j *state.Job) (ids []string) {
-	// The schedules follow a version only once it is deployed.
-	if j == nil || (j.Rollout != nil && j.Rollout.Status != state.RolloutSuccessful) {
-		return nil
-	}
-
-	for _, g := range j.TaskGroups {
-		if g.Schedule == nil {
-			continue
-		}
-		if periodic := snap.Job(j.Namespace, j.ScheduleID(g.Name)); periodic != nil && periodic.Stop {
-			ids = append(ids, periodic.ID)
-		}
-	}
-	return ids
 }
 
 // member is a job that a source has applied.

@@ -54,6 +54,7 @@ func TestDrift(t *testing.T) {
 		"other job": {register(job("other", "app:1", 1)), ""},
 		"tag":       {register(job("web", "app:2", 1)), `job "web" was changed`},
 		"count":     {register(job("web", pinned("a"), 2)), `job "web" was changed`},
+		"scale":     {state.RegisterJob{Job: job("web", pinned("a"), 2), Scales: true}, ""},
 		"stop":      {state.StopJob{Namespace: "default", JobID: "web"}, `job "web" was stopped`},
 		"purge":     {state.StopJob{Namespace: "default", JobID: "web", Purge: true}, `job "web" was deleted`},
 		"addition":  {add, `job "extra" was added`},

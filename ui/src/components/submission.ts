@@ -54,6 +54,8 @@ const nonSpecFields = new Set([
   "ScheduleOf",
   "TriedImages",
   "FailFastRequested",
+  "DeclaredCounts",
+  "Paused",
   "Hold",
   "OneOff",
   "Origin",

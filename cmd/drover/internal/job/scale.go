@@ -26,9 +26,9 @@ If the group has a scaling block, the count must be within its bounds, and
 count that you raised, or above one that you lowered. The count "auto" ends
 that early.
 
-Scaling any other group creates a new version of the job. The next
-"drover job run" resets the count to the value in the job file, unless you pass
---preserve-counts.`,
+Any other group keeps its count through "drover apply" and reverts, until the
+count in its file changes. The count "auto" returns to the one in the file. So
+does "drover job run", unless you pass --preserve-counts.`,
 		Example: "  drover job scale hello 5\n  drover job scale shop web 3\n  drover job scale shop web auto",
 		Args:    cli.RangeArgs(2, 3),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -42,9 +42,20 @@ Scaling any other group creates a new version of the job. The next
 				return err
 			}
 			resp, err := c.Scale(ctx, job.ID, req, f.Write(job.Namespace))
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
+			}
+			if resp.DeclaredCount != nil {
+				req.Count, req.Auto = resp.DeclaredCount, false
+			}
+
+			// The versions of a stack are its releases, and scaling is not one.
+			version := ""
+			if job.Stack == "" {
+				version = fmt.Sprintf(" (version %d)", resp.Version)
+			}
+
+			switch {
 			case req.Auto && resp.Changed:
 				_, err = fmt.Fprintf(a.Out, "Resumed autoscaling of job %q.\n", job.ID)
 				return err
@@ -52,9 +63,9 @@ Scaling any other group creates a new version of the job. The next
 				_, err = fmt.Fprintf(a.Out, "Job %q is already scaled automatically.\n", job.ID)
 				return err
 			case resp.Changed:
-				fmt.Fprintf(a.Out, "Scaled job %q to %d (version %d).\n", job.ID, *req.Count, resp.Version)
+				fmt.Fprintf(a.Out, "Scaled job %q to %d%s.\n", job.ID, *req.Count, version)
 			default:
-				fmt.Fprintf(a.Out, "Job %q already has a count of %d (version %d).\n", job.ID, *req.Count, resp.Version)
+				fmt.Fprintf(a.Out, "Job %q already has a count of %d%s.\n", job.ID, *req.Count, version)
 			}
 			if resp.Periodic || resp.ParameterizedJob {
 				fmt.Fprintln(a.Out, "The new count applies to future runs only.")

@@ -16,7 +16,8 @@ func (f *MonitorOptions) stopGroup(ctx context.Context, a *cli.App, c *api.Clien
 		CommandLine(a, "start", job.Namespace, job.ID), cli.ShellQuote(group)))
 }
 
-// startGroup gives a group without allocations the count that it last had, or 1 if no version has one.
+// startGroup gives a group without allocations the count that it last had. If no stored version has one, that is
+// the count in its file, or 1.
 func (f *MonitorOptions) startGroup(ctx context.Context, a *cli.App, c *api.Client, job api.JobListItem,
 	group string) error {
 	if job.Stop {
@@ -28,6 +29,9 @@ func (f *MonitorOptions) startGroup(ctx context.Context, a *cli.App, c *api.Clie
 	}
 
 	count := 1
+	if len(history.Versions) > 0 {
+		count = max(1, history.Versions[0].DeclaredCounts[group])
+	}
 	for age, version := range history.Versions {
 		g := version.Group(group)
 		if g == nil || g.Count == 0 {
