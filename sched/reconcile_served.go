@@ -30,11 +30,11 @@ func (w *rolloutGroup) serves(d *jobDiff) bool {
 
 // awaitsServing reports whether any report may change whether a group has served.
 func (g *groupDiff) awaitsServing(d *jobDiff) bool {
-	return d.recordsServed() && (len(d.groups) > 1 || d.job.Rollout.Failed())
+	return d.recordsServed() && (len(d.groups) > 1 || d.job.Rollout.Status != state.RolloutRunning)
 }
 
-// recordServed records the versions that are serving without the help of a running deployment: the current one after
-// its failure, and older ones. It reports whether there are any.
+// recordServed records the versions that are serving without the help of a running deployment: the current one in a
+// pause or after its failure, and older ones. It reports whether there are any.
 func (d *jobDiff) recordServed() bool {
 	if !d.recordsServed() || (d.job.Rollout.Failed() && allDone(d.rolloutGroups())) { // see recover
 		return false
@@ -61,7 +61,7 @@ func (g *groupDiff) newlyServed(d *jobDiff) *state.Job {
 	if !g.inRollout || g.retained || g.rollout.Served {
 		return nil
 	}
-	if r.Failed() && (&rolloutGroup{g, g.progress(d)}).serves(d) {
+	if r.Status != state.RolloutRunning && (&rolloutGroup{g, g.progress(d)}).serves(d) {
 		return d.job
 	}
 

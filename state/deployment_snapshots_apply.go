@@ -109,7 +109,7 @@ func (s *Snapshot) updatesGroup(old, j *Job, group string, scales bool) (updates
 
 // runsOnly reports whether a group has allocations, and all of them have the tasks of version j.
 func (s *Snapshot) runsOnly(j *Job, group string) bool {
-	runs, current := false, s.runsVersion(j, group)
+	running, current := 0, s.runsVersion(j, group)
 	for a := range s.AllocsByJob(j.Namespace, j.ID) {
 		if a.TaskGroup != group || !a.IsToRun() {
 			continue
@@ -117,9 +117,16 @@ func (s *Snapshot) runsOnly(j *Job, group string) bool {
 		if !current(a) {
 			return false
 		}
-		runs = true
+		running++
 	}
-	return runs
+
+	// An empty slot may have a volume of its own, which an interrupted update has not reached.
+	g := j.Group(group)
+	isPerAlloc := func(r VolumeRequest) bool { return r.PerAlloc }
+	if s.Level() >= feature.DefaultSnapshots && slices.ContainsFunc(g.VolumeRequests(), isPerAlloc) {
+		return running >= max(1, g.Count)
+	}
+	return running > 0
 }
 
 func (r *Rollout) hasUnusedSnapshot(volume string) bool {

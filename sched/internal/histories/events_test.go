@@ -86,7 +86,10 @@ func commands() []event {
 				w.stoppedAt = w.snap.Index()
 			},
 		},
-		{name: "start", applies: func(w *world) bool { return w.app().Stop }, act: (*world).startJob},
+		{
+			name: "start", applies: func(w *world) bool { return w.app().Stop && !w.isRestoring() },
+			act: (*world).startJob,
+		},
 		{name: "drain", applies: (*world).mayDrain, act: func(w *world) { w.drain(state.Drain{}) }},
 		{
 			name: "compete", applies: func(w *world) bool { return !w.hasRival() },

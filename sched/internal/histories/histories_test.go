@@ -66,6 +66,8 @@ func TestLongHistories(t *testing.T) {
 		"ordered/spare update@6 update-crashing@5 crash",
 		"revert-data/spare update-unready crash",
 		"ordered/spare update@6 pause drain",
+		"ordered/spare update@3 crash@6 stop@0",
+		"default/spare update@5 pause crash@0 update-unpreparable",
 		"migration/spare scale-to-0 update",
 		"only-canary/spare update crash@0 update",
 		"all-at-once/full update-too-large force-drain",
