@@ -64,6 +64,34 @@ func TestQuotaIsSetWhileDataNodeIsDown(t *testing.T) {
 	checkCachedReservations(w)
 }
 
+func TestQuotaShrinksWhileAnUpdateCountsOnIt(t *testing.T) {
+	sized := func(count, cpu int) *state.Job {
+		return job("web", func(j *state.Job) {
+			g := &j.TaskGroups[0]
+			g.Count, g.Tasks[0].Resources.CPU = count, cpu
+			g.Tasks[0].Config["image"] = fmt.Sprint("v", cpu)
+		})
+	}
+	w := newWorld(t, Options{})
+	w.node("a")
+	w.setQuota(state.QuotaResources{CPU: 300})
+	w.register(sized(2, 100))
+	w.settle()
+
+	// The update fits once the second allocation has stopped.
+	w.register(sized(1, 250))
+	w.converge()
+	if b := w.snap().Job("default", "web").Blocked; b != nil {
+		t.Fatalf("the job is blocked: %s", b.Reason)
+	}
+
+	w.setQuota(state.QuotaResources{CPU: 200})
+	w.converge()
+	if w.snap().Job("default", "web").Blocked == nil {
+		t.Error("the job is not blocked")
+	}
+}
+
 // TestUpdateFillsQuota updates a job that uses all of its quota, while a job of higher priority waits for the same
 // quota. The deployment finishes, the quota holds, and no more allocations are unavailable than the job allows.
 func TestUpdateFillsQuota(t *testing.T) {

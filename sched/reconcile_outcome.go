@@ -37,7 +37,7 @@ func (o *outcome) requeueEntry(changed bool) requeueEntry {
 	if (len(entry.unplaced) > 0 || entry.system || d.awaitsVolumes) && o.usesVolumes() {
 		entry.awaited = append(append(entry.awaited, volumesKey()), o.layout.writerJobs()...)
 	}
-	if q := o.layout.quota; q != nil && o.hasWait(waitForCapacity) {
+	if q := o.layout.quota; q != nil && (q.ledger != nil || o.hasWait(waitForCapacity)) {
 		entry.awaited = append(entry.awaited, quotaKey(q.quota))
 	}
 

@@ -304,7 +304,13 @@ func (r *rolloutHistory) checkRecovers() {
 	if !j.Rollout.Ended() {
 		r.t.Fatalf("the rollout did not finish: %+v", j.Rollout)
 	}
-	proven := w.snap().StableVersion(j, "web") != nil || !j.Rollout.Groups["web"].Canarying() &&
+
+	// The stable version does not return once a user has emptied the group.
+	stable := w.snap().StableVersion(j, "web")
+	mayReturn := stable != nil && !slices.ContainsFunc(w.snap().JobVersions("default", "web"), func(v *state.Job) bool {
+		return v.Version >= stable.Version && v.TaskGroups[0].Count == 0
+	})
+	proven := mayReturn || !j.Rollout.Groups["web"].Canarying() &&
 		strings.HasPrefix(j.TaskGroups[0].Tasks[0].Config["image"].(string), "v")
 	if c := r.countSlots(w.snap()); proven && (c.healthy < c.slots || c.extra+c.canaries > 0) {
 		r.t.Fatalf("unexpected final counts: %+v", c)
