@@ -287,7 +287,7 @@ func TestGitRunHasOnlyItsPolicy(t *testing.T) {
 		c.must(c.client().DeleteACLPolicy(ctx, "team", w))
 		release()
 		time.Sleep(11 * time.Minute)
-		c.expectHealth("was not applied", `policy "team" does not exist`)
+		c.expectHealth(`policy "team" does not exist`, "was not applied")
 		c.must(c.client().PutACLPolicy(ctx, policy, w))
 		c.awaitResult(four, "deployed")
 		c.expectHealth()

@@ -118,11 +118,11 @@ func TestFirstRunFromGitOnlyPlansAChange(t *testing.T) {
 		want                     string // in the plan; "" if the commit is applied
 	}{
 		"new stack":   {"compose.yml", "", fmt.Sprintf(project, "A: b"), "", ""},
-		"same files":  {"compose.yml", fmt.Sprintf(project, "PASSWORD: b"), fmt.Sprintf(project, "PASSWORD: b"), "", ""},
+		"same files":  {"compose.yml", fmt.Sprintf(project, "A: b"), fmt.Sprintf(project, "A: b"), "", ""},
 		"other value": {"compose.yml", fmt.Sprintf(project, "A: prod"), fmt.Sprintf(project, "A: dev"), "", "dev"},
 		"default of a secret": {"compose.yml", fmt.Sprintf(project, `PASSWORD: "${REAL}"`),
-			fmt.Sprintf(project, `PASSWORD: "${UNSET:-sesame2}"`), "", "PASSWORD changed"},
-		"stopped job":  {"a.hcl", plainJob("a"), plainJob("a"), "job stop a --yes --detach", "would be updated"},
+			fmt.Sprintf(project, `PASSWORD: "${REAL:-public}"`), "", "would be updated"},
+		"stopped job":  {"a.hcl", plainJob("a"), plainJob("a"), "job stop a --yes --detach", "would be started"},
 		"pruned job":   {"a.hcl", plainJob("a"), plainJob("b"), "", "would be stopped"},
 		"other Secret": {"all.yaml", workload + kubeSecret("a: x"), workload + kubeSecret("a: y1"), "", "a changed"},
 		"only Secrets": {"all.yaml", kubeSecret("a: x"), kubeSecret("a: y1"), "", "a changed"},

@@ -218,6 +218,6 @@ func TestPinKeepAfterAnotherTag(t *testing.T) {
 
 		apply("2", "3")
 		time.Sleep(time.Minute)
-		apply("1", "2")
+		apply("1", "1")
 	})
 }

@@ -54,7 +54,8 @@ func TestKeep(t *testing.T) {
 }
 
 func TestKeepReturnsToADeployedBuild(t *testing.T) {
-	for status, want := range map[string]string{state.RolloutSuccessful: digest("0"), state.RolloutFailed: digest("1")} {
+	byStatus := map[string]string{state.RolloutSuccessful: digest("0"), state.RolloutFailed: digest("1")}
+	for status, want := range byStatus {
 		s := newSubmission(t)
 		s.Pin, s.answer.Digest = api.PinKeep, digest("1")
 

@@ -13,7 +13,9 @@ import (
 func (s *submission) newest(t *testing.T) (_ *state.Job, warnings []string) {
 	j := *s.cluster.Job
 	j.TaskGroups[0].Tasks[0].Config["force_pull"] = true
-	s.cluster.Add(&state.VersionSubmission{Namespace: j.Namespace, JobID: j.ID, Version: j.Version})
+	s.cluster.Add(&state.VersionSubmission{
+		Namespace: j.Namespace, JobID: j.ID, Version: j.Version, Submission: state.Submission{Source: "job"},
+	})
 	r := Resolver{
 		Snapshot: s.cluster.Snapshot(),
 		Login:    func(_, _ string) (taskconfig.Credentials, error) { return taskconfig.Credentials{}, nil },

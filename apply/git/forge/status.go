@@ -221,7 +221,9 @@ func (c *client) refusalOf(res *http.Response, body *json.Decoder) *refusal {
 	if seconds, err := strconv.ParseInt(res.Header.Get("Retry-After"), 10, 32); err == nil {
 		e.wait = time.Duration(seconds) * time.Second
 	} else if reset, err := strconv.ParseInt(res.Header.Get("X-RateLimit-Reset"), 10, 64); err == nil && exhausted {
-		e.wait = time.Until(time.Unix(reset, 0))
+		if sent, err := http.ParseTime(res.Header.Get("Date")); err == nil { // the clocks may differ
+			e.wait = time.Unix(reset, 0).Sub(sent)
+		}
 	}
 
 	var reason struct{ Message, Error any } // GitLab's message may be an object

@@ -101,7 +101,8 @@ func pauseWarning(src *state.StackSource) state.Problem {
 	case state.SourcePausedByRestore:
 		why = "The cluster was restored, so new commits are not applied."
 	case state.SourcePausedByRevert:
-		why, advice = "It was reverted, so new commits are not applied.", "Once the repository is fixed, follow it again"
+		why = "It was reverted, so new commits are not applied."
+		advice = "Once the repository is fixed, follow it again"
 	case state.SourcePausedByPlan:
 		why, advice, verb = "Its first commit would change what already runs.", "See the plan, and confirm it", "status"
 	}

@@ -171,16 +171,7 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	if err := o.checkGitRun(ctx, a, c, s); err != nil {
-		return err
-	}
-	if err := o.planConverted(ctx, c, s); err != nil {
-		return err
-	}
-	if err := o.checkFit(ctx, a, c, s); err != nil {
-		return err
-	}
-	if err := o.checkConfirmed(ctx, a, c, s); err != nil {
+	if err := o.checkSet(ctx, a, c, s); err != nil {
 		return err
 	}
 
@@ -199,4 +190,18 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	}
 	o.printSchedules(a.Out)
 	return errors.Join(o.checkPublished(ctx, c), o.checkKeptCopies())
+}
+
+// checkSet makes the checks that precede the first write.
+func (o *applyOptions) checkSet(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	if err := o.checkGitRun(ctx, a, c, s); err != nil {
+		return err
+	}
+	if err := o.planConverted(ctx, c, s); err != nil {
+		return err
+	}
+	if err := o.checkFit(ctx, a, c, s); err != nil {
+		return err
+	}
+	return o.checkConfirmed(ctx, a, c, s)
 }

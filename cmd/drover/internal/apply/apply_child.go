@@ -117,8 +117,12 @@ func (o *applyOptions) checkConfirmed(ctx context.Context, a *cli.App, c *api.Cl
 		return err
 	}
 
-	changes := func(view api.JobPlanResponse) bool { return view.JobModifyIndex == 0 || len(view.Diff) > 0 }
-	if slices.ContainsFunc(plan.Jobs, changes) || len(s.Stops) > 0 || s.secrets.hasWrites() {
+	for i, view := range plan.Jobs {
+		if view.JobModifyIndex == 0 || len(view.Diff) > 0 || s.starts(s.Jobs[i].Job) {
+			return errUnconfirmed
+		}
+	}
+	if len(s.Stops) > 0 || s.secrets.hasWrites() {
 		return errUnconfirmed
 	}
 	return nil

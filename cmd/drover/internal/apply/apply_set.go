@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -149,19 +150,22 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files
 		case view.JobModifyIndex == 0:
 			added++
 			fmt.Fprintf(a.Out, "Job %q would be created.\n", id)
-		case len(view.Diff) == 0 && len(s.Variables) > 0 && replacesAny(view.Groups):
-			changed++
-			fmt.Fprintf(a.Out, "Job %q would get the changed Secrets.\n", id)
-		case len(view.Diff) == 0 && job.UncheckedImages(s.pins[i]) != "":
-			unchanged++
-			fmt.Fprintf(a.Out, "Job %q is unchanged, but %s.\n", id, job.UncheckedImages(s.pins[i]))
-		case len(view.Diff) == 0:
-			unchanged++
-			fmt.Fprintf(a.Out, "Job %q is unchanged.\n", id)
-		default:
+		case len(view.Diff) > 0:
 			changed++
 			fmt.Fprintf(a.Out, "Job %q would be updated.\n", id)
 			files.WritePlanned(a.Out, "  ", view)
+		case s.starts(s.Jobs[i].Job):
+			changed++
+			fmt.Fprintf(a.Out, "Job %q would be started.\n", id)
+		case len(s.Variables) > 0 && replacesAny(view.Groups):
+			changed++
+			fmt.Fprintf(a.Out, "Job %q would get the changed Secrets.\n", id)
+		case job.UncheckedImages(s.pins[i]) != "":
+			unchanged++
+			fmt.Fprintf(a.Out, "Job %q is unchanged, but %s.\n", id, job.UncheckedImages(s.pins[i]))
+		default:
+			unchanged++
+			fmt.Fprintf(a.Out, "Job %q is unchanged.\n", id)
 		}
 		for _, g := range view.Groups {
 			text := job.FormatGroupPlan(g)
@@ -193,6 +197,13 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files
 	_, err = fmt.Fprintf(a.Out, "Plan: %d new, %d changed, %d unchanged, %d to stop. %s.\n", added, changed,
 		unchanged, len(s.Stops), placement)
 	return plan, err
+}
+
+// starts reports whether the set replaces a stopped job by one that runs.
+func (s *jobSet) starts(j *state.Job) bool {
+	return !j.Stop && slices.ContainsFunc(s.listed, func(stored api.JobListItem) bool {
+		return stored.Stop && stored.Namespace == j.Namespace && stored.ID == j.ID
+	})
 }
 
 // runsNowhere reports whether the plan of a new job has no node for a group that is meant to run on every node.
