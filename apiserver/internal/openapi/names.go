@@ -7,6 +7,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apiserver/internal/listing"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
 )
 
@@ -30,6 +31,8 @@ func componentName(t reflect.Type) string {
 		return "Report"
 	case reflect.TypeFor[deploy.Change]():
 		return "JobChange"
+	case reflect.TypeFor[state.Release]():
+		return "JobRelease"
 	case reflect.TypeFor[site.Probe]():
 		return "SiteProbe"
 	case reflect.TypeFor[site.Route]():
