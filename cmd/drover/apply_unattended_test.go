@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,7 +39,9 @@ func (h *storyCluster) applyAsLeader(run apply.GitRun, succeeds bool, want strin
 	if (err == nil) != succeeds || !strings.Contains(got, want) || strings.Contains(got, "sesame") {
 		h.t.Errorf("want success %t and %q, got:\n%s", succeeds, want, got)
 	}
-	return strings.Join(run.Warnings, "\n")
+
+	isUnplaced := func(w string) bool { return strings.Contains(w, "fits on no node") } // the node runs no containers
+	return strings.Join(slices.DeleteFunc(run.Warnings, isUnplaced), "\n")
 }
 
 func TestPinKeep(t *testing.T) {
