@@ -1,6 +1,10 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/state/feature"
+)
 
 // anyIndex stands for all allocation indexes of a group.
 const anyIndex = -1
@@ -71,7 +75,10 @@ func (s *Snapshot) needsRetake(r *Rollout, u UpdateSnapshot) bool {
 	if u.Retaking {
 		return true
 	}
-	if !u.Taken() || u.Used || u.Waived || r.Ended() {
+
+	// After a failure, the version may still start in a slot that the older one leaves.
+	mayStart := !r.Ended() || (r.Failed() && s.Level() >= feature.DefaultSnapshots)
+	if !u.Taken() || u.Used || u.Waived || !mayStart {
 		return false
 	}
 

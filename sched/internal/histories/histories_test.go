@@ -67,6 +67,7 @@ func TestLongHistories(t *testing.T) {
 		"revert-data/spare update-unready crash",
 		"ordered/spare update@6 pause drain",
 		"ordered/spare update@3 crash@6 stop@0",
+		"ordered/spare update-crashing@6 stop@0 start crash",
 		"default/spare update@5 pause crash@0 update-unpreparable",
 		"migration/spare scale-to-0 update",
 		"only-canary/spare update crash@0 update",
