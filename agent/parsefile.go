@@ -80,7 +80,9 @@ func (a *Agent) convertCompose(ctx context.Context, req *api.JobConvertRequest) 
 	if c.Result == nil {
 		return nil, api.NewError(api.CodeInvalid, "", "%s", c.Problem)
 	}
-	out := &api.JobConvertResponse{JobHCL: string(c.Result.Job), AgentConfig: string(c.Result.Agent)}
+	out := &api.JobConvertResponse{
+		JobHCL: string(c.Result.Job), Name: c.Result.Name, AgentConfig: string(c.Result.Agent),
+	}
 	for _, n := range c.Result.Notes {
 		out.Notes = append(out.Notes, api.ConversionNote{At: n.At, Text: n.Text, Commands: n.Run})
 	}

@@ -10,7 +10,7 @@ import (
 // ApplyRequest registers and stops several jobs atomically.
 type ApplyRequest struct {
 	Jobs  []ApplyJob
-	Stops []state.JobAt `json:",omitempty"` // jobs to stop, with the indexes at which they were read
+	Stops []state.JobAt `json:",omitempty"` // with the indexes at which they were read; needs Stack
 	Pin   string        `json:",omitempty"` // as in JobRegisterRequest
 	// Stack names the stack that the jobs are assigned to. If it is empty, each job stays in its current stack.
 	Stack            string `json:",omitempty"`

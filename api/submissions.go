@@ -47,6 +47,7 @@ type JobConvertRequest struct {
 // JobConvertResponse has the job file for a Compose file in JobHCL, or those for manifests in Jobs.
 type JobConvertResponse struct {
 	JobHCL      string
+	Name        string           `json:",omitempty"` // of the job in JobHCL
 	Notes       []ConversionNote `json:",omitempty"`
 	AgentConfig string           `json:",omitempty"` // what the configuration of the job's nodes must contain
 
@@ -118,7 +119,7 @@ func submissionRoutes() []Route {
 		{
 			Name: "job.convert", Method: put, Path: "/v1/jobs/convert",
 			Capability: CapParseJob, Scope: ScopeNamespace,
-			Where: Here, Retry: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 512 << 10,
+			Where: AnyServer, Retry: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 512 << 10,
 			Request: reflect.TypeFor[JobConvertRequest](), Response: reflect.TypeFor[JobConvertResponse](),
 			Doc: "convert a Docker Compose file or Kubernetes manifests to job files, and list the differences",
 		},

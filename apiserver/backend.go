@@ -71,7 +71,7 @@ type Backend struct {
 	// agent, optional.
 	ParseFile func(ctx context.Context, source, variables string) (*state.Job, []api.TextNote, error)
 
-	// ConvertCompose converts a Compose file to a job file. Every agent, optional.
+	// ConvertCompose converts a Compose file to a job file. Servers, optional.
 	ConvertCompose func(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error)
 	// GenerateJob writes or changes a job file. Every agent, optional.
 	GenerateJob func(ctx context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
@@ -52,6 +53,15 @@ type appliedJSON struct {
 	Release        *state.Release
 }
 
+// record returns the release to store with the parsed job. It adds to a Compose project what its checkout lacks.
+func (a appliedJSON) record(snap *state.Snapshot, job *state.Job) (r *state.Release, warnings []string, err error) {
+	if r, err = releaseOf(snap, job, a.Submission, a.Release); err != nil {
+		return nil, nil, err
+	}
+	warnings, err = apply.ContinueProject(snap, job, r, a.Release == nil)
+	return r, warnings, err
+}
+
 // jobNotes holds the warnings and image pins of one applied job.
 type jobNotes struct {
 	warnings []string
@@ -69,7 +79,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		RequestID: c.requestID, Stops: req.Stops, Stack: req.Stack, Time: c.s.b.Now(),
 		Namespace: cmp.Or(req.Namespace, api.DefaultNamespace), StackModifyIndex: req.StackModifyIndex,
 	}
-	if err := c.checkTouchedNamespaces(cmd); err != nil {
+	if err := errs.First(c.checkTouchedNamespaces(cmd), apply.CheckStops(snap, req.Stack, req.Stops)); err != nil {
 		return cmd, nil, err
 	}
 	var size state.ApplySize
@@ -88,12 +98,12 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		if err != nil {
 			return cmd, nil, err
 		}
-		release, err := releaseOf(snap, job, a.Submission, a.Release)
+		release, keptFiles, err := a.record(snap, job)
 		if err != nil {
 			return cmd, nil, err
 		}
 		text, extra := storableSubmission(a.Submission)
-		warnings = slices.Concat(warnings, kept.warnings, extra)
+		warnings = slices.Concat(warnings, kept.warnings, keptFiles, extra)
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{
 			Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text, Release: release,
 		})

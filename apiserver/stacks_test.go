@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Stacks returns the fixtures of the apply and stack routes.
@@ -63,6 +64,14 @@ func TestApplyRoutes(t *testing.T) {
 		}
 		if _, err := c.PlanApply(t.Context(), req); !errors.Is(err, api.ErrConflict) {
 			t.Errorf("plan of a conflicting apply: %v", err)
+		}
+		db := h.agents["s1"].store.Snapshot().Job("default", "db")
+		for _, stack := range []string{"", "other"} {
+			stops := []state.JobAt{{Namespace: "default", ID: "db", JobModifyIndex: db.JobModifyIndex}}
+			_, err := c.ApplyJobs(t.Context(), &api.ApplyRequest{Stack: stack, Stops: stops}, api.WriteOptions{})
+			if !errors.As(err, &e) || e.Cause != cause.OutsideStack {
+				t.Errorf("pruning in stack %q: %v", stack, err)
+			}
 		}
 		many := &api.ApplyRequest{Stops: make([]state.JobAt, 3000)}
 		if _, err := c.ApplyJobs(t.Context(), many, api.WriteOptions{}); !errors.Is(err, api.ErrTooLarge) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/apply"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
@@ -115,7 +116,11 @@ func convertCompose(c *call, req *api.JobConvertRequest) (*api.JobConvertRespons
 	}
 
 	req.Namespace = cmp.Or(req.Namespace, c.opts.namespace)
-	return c.s.b.ConvertCompose(c.ctx, req)
+	out, err := c.s.b.ConvertCompose(c.ctx, req)
+	if err != nil || !c.canSeeJobs(req.Namespace) {
+		return out, err
+	}
+	return out, apply.CheckStandalone(c.s.b.State.Snapshot(), req.Namespace, out.Name)
 }
 
 // generateJob applies settings to a job. It pins the image only in an existing job: forms preview new jobs while the

@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 func (fixtureSets) Submissions() map[string]fixture {
@@ -35,7 +36,7 @@ func testText(source string) *state.Submission {
 }
 
 func fakeConvertCompose(_ context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
-	return &api.JobConvertResponse{JobHCL: "job " + req.Name}, nil
+	return &api.JobConvertResponse{JobHCL: "job " + req.Name, Name: req.Name}, nil
 }
 
 func fakeGenerateJob(_ context.Context, req *deploy.JobGenerateRequest) (*deploy.JobGenerateResponse, error) {
@@ -49,6 +50,23 @@ func fakeGenerateJob(_ context.Context, req *deploy.JobGenerateRequest) (*deploy
 		out.Warnings = []string{"unpooled"}
 	}
 	return out, nil
+}
+
+func TestConversionDoesNotReplaceAProject(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+		h.must(state.RegisterJob{Job: testJob("applied", 1), Release: &state.Release{Origin: state.FromCompose}})
+		h.must(state.RegisterJob{Job: testJob("pasted", 1), Release: &state.Release{Origin: state.FromConverted}})
+
+		for name, want := range map[string]cause.Code{"applied": cause.OtherProject, "pasted": "", "new": ""} {
+			req := &api.JobConvertRequest{Compose: "services:", Name: name}
+			_, err := h.client("s1").ConvertJob(t.Context(), req, api.WriteOptions{})
+			refusal, _ := errors.AsType[*api.Error](err)
+			if (err == nil) != (want == "") || (refusal != nil && refusal.Cause != want) {
+				t.Errorf("%s: got %v, want the cause %q", name, err, want)
+			}
+		}
+	})
 }
 
 func TestGenerateJobLooksUpTheVolume(t *testing.T) {

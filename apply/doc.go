@@ -2,8 +2,9 @@
 // of those changes, applications, and the stacks that follow Git.
 //
 // This package refuses a version that would damage or lose data (data_guard*.go). Only a change is refused: a stored
-// job keeps running, and can be submitted again and scaled down. It also keeps unchanged pods, resolves Helm hooks,
-// chooses what a stopped job starts with, and finds the users of a variable. Its functions are pure, so a plan and a
+// job keeps running, and can be submitted again and scaled down. It compares a Compose project with its earlier
+// checkout (project*.go), and confines pruning to a stack. It also keeps unchanged pods, resolves Helm hooks, chooses
+// what a stopped job starts with, and finds the users of a variable. Its functions are pure, so a plan and a
 // registration get the same answer.
 //
 //	jobchange        describes the difference between two versions of a job

@@ -164,7 +164,7 @@ func stackChangesOnlyWhatDiffers(t *testing.T, a *kubeApp) {
 
 	// A chart generates another password each time that it is rendered.
 	a.drover("system", "gc")
-	out += apply("red", "sesame-2") + a.drover("job", "inspect", "app")
+	out += apply("red", "sesame-2", "--keep-secrets") + a.drover("job", "inspect", "app")
 	if got := revision("app"); got != app || a.pod("app", 0).ID != pod.ID {
 		t.Errorf("the second apply has replaced the pod, or %s with %s", app, got)
 	}
@@ -172,7 +172,7 @@ func stackChangesOnlyWhatDiffers(t *testing.T, a *kubeApp) {
 		t.Errorf("the output or the job contains the password:\n%s", out)
 	}
 
-	apply("blue", "sesame-3")
+	apply("blue", "sesame-3", "--keep-secrets")
 	a.wantShell(a.pod("app", 0), settings, "blue blue sesame-1")
 	a.drover("stack", "revert", a.namespace)
 	a.wantShell(a.pod("app", 0), settings, "red red sesame-1")

@@ -205,7 +205,8 @@ func TestTerminal(t *testing.T) {
 		wantOutput(t, command(t, via, 0, "job", "status", "never"), "pending")
 	})
 	t.Run("a confirmation prompt", func(t *testing.T) {
-		term := startInTerminal(t, via, 24, 100, "apply", "--prune", "-f", shell.file(t))
+		command(t, via, 0, "apply", "--stack", "both", "--wait", "-f", shell.file(t), "-f", web.file(t))
+		term := startInTerminal(t, via, 24, 100, "apply", "--stack", "both", "--prune", "-f", shell.file(t))
 		term.waitFor("[y/N]")
 		term.send("n" + enter)
 		term.wantExit(1)

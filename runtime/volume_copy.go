@@ -43,8 +43,8 @@ func (t *task) copyTemplates(ctx context.Context, rec *record, spec TaskSpec, i 
 	c := volumeCopier{root: m.Source, mounted: path.Clean(m.SubPath)}
 	err = c.update(files)
 	if len(c.kept) > 0 {
-		t.addWarning(fmt.Sprintf("volume %q: the job has replaced files that were changed in the volume; their former "+
-			"contents are in %s", m.Name, strings.Join(c.kept, ", ")))
+		t.addWarning(fmt.Sprintf("volume %q: the job has removed files, or replaced some that were changed in the "+
+			"volume; their former contents are in %s", m.Name, strings.Join(c.kept, ", ")))
 	}
 	if len(c.adopted) > 0 {
 		t.addWarning(fmt.Sprintf("volume %q already has other versions of %s; they are used until you edit the job's",
@@ -75,7 +75,7 @@ type volumeCopier struct {
 	mounted string            // relative to root
 	digests map[string]string // of the templates that were last copied, by path
 	saved   []byte            // the record in the volume
-	kept    []string          // files that hold replaced changes
+	kept    []string          // files that hold replaced changes or removed files
 	tracked bool              // the mount has had a copy, so a template without a digest is an edit
 	adopted []string          // files that were there before the mount's first copy, and differ from their templates
 }
@@ -159,10 +159,13 @@ func (c *volumeCopier) save() error {
 	return writeSynced(c.file(taskconfig.CopyRecordName), text, 0o644)
 }
 
-// remove deletes a file whose template is gone, unless a task has changed it.
+// remove hides a file whose template is gone, unless a task has changed it. The volume may have its only copy.
 func (c *volumeCopier) remove(name string) error {
 	defer delete(c.digests, name)
 	if text, err := c.file(name).read(); err == nil && taskconfig.CopyDigest(text) == c.lastDigest(name) {
+		if err := c.keep(name); err != nil {
+			return err
+		}
 		return unlinkBelow(c.root, name, 0)
 	}
 	return nil

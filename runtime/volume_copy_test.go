@@ -55,11 +55,12 @@ func TestCopiedFilesKeepWritesUntilTheirTemplateChanges(t *testing.T) {
 	if now, _ := os.Stat(root + "/a"); !os.SameFile(mounted, now) {
 		t.Error("a task that has mounted the file no longer shares it")
 	}
-	if len(kept) != 1 {
-		t.Fatalf("kept %q, want one file", kept)
+	if len(kept) != 2 {
+		t.Fatalf("kept %q, want the removed file and the replaced one", kept)
 	}
 	want("a", "2")
-	want(kept[0], "written")
+	want(kept[0], "2")
+	want(kept[1], "written")
 	want("b", "written")
 	want("d/c", "")
 }

@@ -338,7 +338,7 @@ PreparationStatus: Ready Error Failed Download
 PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat
 Release: Origin Commit Dirty Builds Extended Notes OptionalEnvFiles Project DefaultName Seeds Files
 Build: Digest Commit Dirty Project
-Project: Root Remote Subdir Path Dockerfile`
+Project: Root Remote Subdir Path`
 
 func BenchmarkPack(b *testing.B) {
 	c := RegisterJob{RequestID: "r-1", Job: testJob("job-1", 1)}

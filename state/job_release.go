@@ -57,26 +57,25 @@ type Project struct {
 	Remote string `json:",omitempty"` // the owner and the name in the URL of the repository's origin
 	Subdir string `json:",omitempty"` // the directory's path in the repository
 	Path   string `json:",omitempty"` // the directory's absolute path
-
-	Dockerfile string `json:",omitempty"` // its contents
 }
 
-// Compare reports whether two builds are of the same project. Unless Git or the path shows that they are, another
-// first commit or Dockerfile counts as proof that they are not.
-func (p Project) Compare(other Project) (same, certain bool) {
+// Same reports whether Git or the path shows that two directories are of one project. A fork is not, because it cannot
+// be told from another project that began with the same template.
+func (p Project) Same(other Project) bool {
 	equal := func(a, b string) bool { return a != "" && a == b }
-	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 
-	// Another remote alone proves nothing: it may be a fork, a renamed repository, or a project from the same template.
-	otherRemote := differ(p.Remote, other.Remote)
+	otherRemote := p.Remote != "" && other.Remote != "" && p.Remote != other.Remote
 	switch {
-	case equal(p.Remote, other.Remote), equal(p.Root, other.Root) && !otherRemote: // a shallow clone has no root
-		return p.Subdir == other.Subdir, true
-	case equal(p.Path, other.Path) && !otherRemote:
-		return true, true
+	case otherRemote:
+		return false
+	case equal(p.Remote, other.Remote), equal(p.Root, other.Root): // a shallow clone has no root
+		return p.Subdir == other.Subdir
 	}
-	return false, differ(p.Root, other.Root) || differ(p.Dockerfile, other.Dockerfile)
+	return equal(p.Path, other.Path)
 }
+
+// InGit reports whether the directory is known to be in a repository.
+func (p Project) InGit() bool { return p.Root != "" || p.Remote != "" }
 
 // IsCompose reports whether the Compose converter has chosen the job's settings.
 func (r Release) IsCompose() bool { return r.Origin == FromCompose || r.Origin == FromConverted }

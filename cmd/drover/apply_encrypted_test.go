@@ -130,8 +130,10 @@ func TestEncryptedManifests(t *testing.T) {
 		h.wantJobs("default/web:0")
 
 		h.shopFile("secret.yaml", sopsSample(t, "secret-two.yaml"))
-		h.pipe("", apply, 0, "keeps the stored value of password")
-		h.pipe("", "apply -f $TMP/shop --stack shop "+h.secretFor("--policy", "deployer"), 0, "is kept without")
+		h.pipe("", apply, 1, "differs from its Secret in password")
+		pipeline := "apply -f $TMP/shop --stack shop " + h.secretFor("--policy", "deployer")
+		h.pipe("", pipeline, 1, "may not compare")
+		h.pipe("", pipeline+" --keep-secrets", 0, "is kept without")
 		h.wantJobs("default/web:0")
 		h.applyAsLeader(applycmd.GitRun{AgeIdentity: sopsSample(t, "keys.txt")}, true, "password changed")
 		h.wantLogin(map[string]string{"password": "sesame2"})

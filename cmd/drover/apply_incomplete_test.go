@@ -59,9 +59,9 @@ func TestSkippedFileDoesNotBlockOtherPruning(t *testing.T) {
 		h.file("compose.yml", oneService)
 		h.file("a.hcl", plainJob("a"))
 		h.file("b.hcl", plainJob("b"))
-		h.pipe("", "apply -f $TMP", 0, "Skipped")
+		h.pipe("", "apply -f $TMP --stack shop", 0, "Skipped")
 		h.removeFile("b.hcl")
-		h.pipe("", "apply -f $TMP --prune --yes", 0, `Stopping job "b"`)
+		h.pipe("", "apply -f $TMP --stack shop --prune --yes", 0, `Stopping job "b"`)
 	})
 }
 

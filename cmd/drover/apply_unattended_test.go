@@ -170,37 +170,6 @@ func TestApplyFromGit(t *testing.T) {
 	})
 }
 
-func TestChangedSeedIsReported(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		h := newStoryCluster(t).ready()
-		h.shopFile("compose.yml", "services: {web: {image: "+kubeImage+", volumes: [./data:/data, ./late:/late]}}")
-
-		// The node runs no containers, so the apply would find no place for them.
-		for name, unfilled := range map[string]bool{"shop_data": true, "shop_late": false} {
-			req := api.VolumeCreateRequest{Name: name, Unfilled: unfilled}
-			if _, err := h.api.CreateVolume(t.Context(), req, api.WriteOptions{}); err != nil {
-				t.Fatal(err)
-			}
-		}
-
-		for i, step := range []struct{ file, text, want string }{
-			{"data/a", "first", ""},
-			{"README", "text", ""},
-			{"data/a", "second", `volume "shop_data" was filled only once`},
-			{"README", "more", `volume "shop_data" was filled only once`},
-			{"data/a", "first", ""},
-			{"late/a", "first", `volume "shop_late" was filled only once`},
-		} {
-			h.shopFile(step.file, step.text)
-			got := h.applyAsLeader(apply.GitRun{}, true, step.want)
-			if (got == "") != (step.want == "") || strings.Contains(got, "\n") {
-				t.Errorf("step %d: got the warnings %q", i, got)
-			}
-		}
-		h.wantJobs("default/shop:0")
-	})
-}
-
 func TestPinKeepAfterAnotherTag(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()

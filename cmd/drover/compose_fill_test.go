@@ -49,7 +49,7 @@ func TestApplyFillsVolumesOnce(t *testing.T) {
 			for _, name := range []string{"a", "b", "c"} {
 				write(filepath.Join(dir, name, "file"), text)
 			}
-			h.must("apply", "-f", dir+"/compose.yml")
+			h.must("apply", "-f", dir+"/compose.yml", "--keep-files=a", "--keep-files=b", "--keep-files=c")
 
 			for _, name := range []string{"p_a", "p_b", "p_c"} {
 				if !strings.Contains(h.must("volume", "export", "--force", name), "first") {

@@ -145,7 +145,15 @@ func TestManifestsSecondApply(t *testing.T) {
 		const apply = "apply -f - --stack shop --prune"
 
 		h.pipe(kubeShop("password: sesame1, old: sesame", "a"), apply, 0, `"secrets/login" was created`)
-		h.pipe(kubeShop("password: sesame2, new: sesame", "a"), apply, 0, "keeps the stored value of password, old")
+		changed := kubeShop("password: sesame2, new: sesame", "b")
+		h.pipe(changed, apply, 1, "differs from its Secret in password, old")
+		h.pipe(changed, apply+" --dry-run", 1, "differs from its Secret in password, old")
+		h.pipe(kubeSecret("password: sesame1"), "apply -f -", 1, "differs from its Secret in old")
+		h.pipe(changed, apply+" --keep-secrets --update-secrets", 1, "contradict")
+		h.wantLogin(map[string]string{"password": "sesame1", "old": "sesame"})
+		h.wantJobs("default/migrate:0 default/web:0")
+
+		h.pipe(kubeShop("password: sesame2, new: sesame", "a"), apply+" --keep-secrets", 0, "value of password, old")
 		h.pipe(kubeSecret("password: sesame3"), "apply -f - --update-secrets --dry-run", 0, "would be updated")
 		h.wantLogin(map[string]string{"password": "sesame1", "old": "sesame", "new": "sesame"})
 
@@ -171,7 +179,7 @@ func TestManifestsBinarySecret(t *testing.T) {
 
 		h.pipe(kubeSecret(""), "apply -f -", 0, "was created")
 		h.pipe(kubeSecret("")+"data: {key: /w==}\n", "apply -f -", 0, "was updated")
-		h.pipe(kubeSecret("key: sesame"), "apply -f -", 0, "keeps the stored value of key")
+		h.pipe(kubeSecret("key: sesame"), "apply -f - --keep-secrets", 0, "keeps the stored value of key")
 		h.wantLogin(map[string]string{"key:base64": "/w=="})
 	})
 }
@@ -261,13 +269,16 @@ func TestManifestsPrune(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
 		const prune = "apply --prune --yes -f "
 		web := kubeConfigMap("a") + kubeWorkload("Deployment", "web")
-		h.pipe(kubeShop("password: sesame", "a"), "apply -f -", 0, "")
+		h.pipe(kubeShop("password: sesame", "a"), "apply -f - --stack shop", 0, "")
+		h.must("job", "run", "--detach", h.file("theirs.hcl", plainJob("theirs")))
+		h.removeFile("theirs.hcl")
 
+		h.pipe(web, prune+"-", 1, "--prune would stop theirs")
 		h.pipe("", prune+"-", 1, "is empty")
 		h.pipe("---\n# Source: shop/templates/web.yaml\n", prune+"-", 1, "is empty")
 		h.pipe("apiVersion: v1\nkind: List\nitems: []\n", prune+"-", 1, "nothing was applied")
 		h.pipe(kubeSecret("password: sesame"), prune+"-", 1, "would stop every job")
-		h.pipe(web+kubeSecret("password: sesame2"), "apply --prune --update-secrets -f -", 1, "use --yes")
+		h.pipe(web+kubeSecret("password: sesame2"), "apply --stack shop --prune --update-secrets -f -", 1, "use --yes")
 		h.file("web.yaml", web)
 		h.file("migrate.yaml", "")
 		h.pipe("", prune+"$TMP", 1, "migrate.yaml is empty")
@@ -275,9 +286,10 @@ func TestManifestsPrune(t *testing.T) {
 		// The selected namespace is not pruned if the manifests name another.
 		elsewhere := strings.ReplaceAll(web, "\nmetadata: {", "\nmetadata: {namespace: other, ")
 		h.pipe(elsewhere, prune+"- --namespace default", 0, "drover job list --namespace other")
-		h.wantJobs("default/migrate:0 default/web:0 other/web:0")
+		h.wantJobs("default/migrate:0 default/theirs:0 default/web:0 other/web:0")
 
-		h.pipe(web, prune+"-", 0, `Stopping job "migrate"`)
+		h.pipe(web, prune+"- --stack shop", 0, `Stopping job "migrate"`)
+		h.wantJobs("default/theirs:0 default/web:0 other/web:0")
 		h.wantLogin(map[string]string{"password": "sesame"})
 	})
 }
@@ -301,7 +313,8 @@ func TestManifestsPermissions(t *testing.T) {
 		noRead := applyAs("no-read", `, "submit-job"`, `"list", "write"`)
 		h.pipe(shop, noRead, 0, "was created")
 		h.pipe(shop, noRead+" --update-secrets", 0, "is unchanged")
-		h.pipe(kubeShop("password: sesame2, user: bob", "b"), noRead, 0, "keeps the stored value of password")
+		h.pipe(kubeShop("password: sesame2, user: bob", "b"), noRead, 1, "differs from its Secret in password")
+		h.pipe(kubeShop("password: sesame2, user: bob", "b"), noRead+" --keep-secrets", 0, "keeps the stored value")
 		h.wantLogin(map[string]string{"password": "sesame", "user": "bob"})
 		h.pipe(kubeShop("password: sesame2", "b"), noRead+" --update-secrets", 0, "password changed; user removed")
 		h.wantLogin(map[string]string{"password": "sesame2"})

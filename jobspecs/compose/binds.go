@@ -246,10 +246,6 @@ func (c *converter) addFill(s *service, root boundPath, m mount) *Fill {
 		i = len(c.fills)
 		c.fills = append(c.fills, Fill{Volume: m.volume.name, Source: c.localPath(root),
 			Path: path.Clean(c.subPath(root, root)), Copied: map[string]string{}})
-		if c.in.SetCommand != "" {
-			digest, _ := digestOf(c.localPath(root)) // of a path that is too large, the first files count
-			c.fills[i].Digest = fmt.Sprintf("%.8x", digest)
-		}
 	}
 
 	for _, f := range c.files[s.Name] {

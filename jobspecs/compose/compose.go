@@ -70,6 +70,8 @@ type Result struct {
 
 	// Extended is set if a service has the key x-drover.
 	Extended bool
+	// DefaultName is set if nothing names the project, so that it has the name of its directory.
+	DefaultName bool
 
 	// Builds lists the images that the caller has to build. Only Input.Apply produces them.
 	Builds []Build
@@ -107,8 +109,6 @@ type Fill struct {
 	Copied map[string]string
 	// InJob is set if that includes all files, so that the fill adds only owners, modes and empty directories.
 	InJob bool
-	// Digest identifies the files in Source. Only Input.SetCommand produces it.
-	Digest string
 }
 
 // Note describes a difference between the Compose files and the job file.
@@ -177,7 +177,7 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices,
 		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik, traefikGaps: c.traefikGaps,
 		unsetLabels: c.unsetLabels(), OptionalEnvFiles: c.optionalEnvFiles(), Undecrypted: undecrypted,
-		Extended: c.isRelease(),
+		Extended: c.isRelease(), DefaultName: !v.isNamed,
 	}
 	if !in.Apply {
 		r.Vars = v.secrets

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -51,6 +52,7 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		return nil, err
 	}
 
+	v.isNamed = env["COMPOSE_PROJECT_NAME"] != "" || slices.ContainsFunc(in.Files, Source.hasName)
 	p, err := loadProject(ctx, details, loader.WithProfiles(in.profiles(env)), func(o *loader.Options) {
 		o.SkipResolveEnvironment = true
 		o.Interpolate.Substitute = func(text string, lookup template.Mapping) (string, error) {
@@ -87,6 +89,16 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		return nil, in.explain(err)
 	}
 	return p, nil
+}
+
+// hasName reports whether a document of a file has the key name.
+func (s Source) hasName() bool {
+	for documents := yaml.NewDecoder(bytes.NewReader(s.Text)); ; {
+		var doc struct{ Name string }
+		if err := documents.Decode(&doc); err != nil || doc.Name != "" { // loading reports an error
+			return err == nil
+		}
+	}
 }
 
 // loadProject calls the Compose library, which panics on some values of the wrong type.

@@ -14,6 +14,8 @@ import (
 // variables tracks the variables that the Compose files use. Job files are stored and shared, so secret values are not
 // written to them. Each secret becomes an input variable instead, or with Input.Apply, an item of a cluster variable.
 type variables struct {
+	isNamed bool // the environment or a file names the project
+
 	apply   bool
 	unset   map[string]bool
 	secrets map[string]string // values by the name in their placeholder

@@ -321,7 +321,7 @@ func appendNew(list []string, text string) []string {
 }
 
 // pruneCommand returns how to delete objects of an applied job. It names a stack where possible, because pruning
-// without one also stops unrelated jobs.
+// without one is refused if the namespace has unrelated jobs.
 func (c *checker) pruneCommand(j *job) string {
 	if slices.ContainsFunc(c.Jobs, func(o *state.Job) bool { return o.Namespace != j.Namespace }) {
 		return "apply all jobs of these namespaces with `drover apply --prune`"

@@ -144,6 +144,14 @@ describe("an empty cluster", () => {
     assert.equal((await call(cluster.url, "GET", "/v1/job/blog")).TaskGroups[0].Tasks[0].Config.image, image);
   });
 
+  test("a Compose file does not replace a job", async () => {
+    await page.goto(`${cluster.url}/ui/deploy`);
+    await button("A Compose file").click();
+    await field("Contents of compose.yml").fill(`name: blog\nservices:\n  other:\n    image: ${image}\n`);
+    await button("Convert and plan").click();
+    await page.getByText("The job blog already exists").waitFor();
+  });
+
   test("a new tag changes one task, and keeps the scaled count and the job file", async (t) => {
     const registry = createServer((_, res) => res.writeHead(404).end()).listen(0, "127.0.0.1");
     await once(registry, "listening");

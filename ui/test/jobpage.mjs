@@ -133,6 +133,7 @@ describe("the job page", () => {
     const { JobModifyIndex } = await call(cluster.url, "GET", "/v1/job/pruned");
     await call(cluster.url, "PUT", "/v1/jobs/apply", {
       Jobs: [{ Job: { ID: "successor", Datacenters: ["nowhere"], TaskGroups } }],
+      Stack: "successor",
       Stops: [{ Namespace: "default", ID: "pruned", JobModifyIndex }],
     });
 

@@ -53,10 +53,10 @@ const (
 // CheckArgs returns an error unless args consists of flags of apply that a followed stack may use. Paths in them are
 // relative to the followed directory.
 func CheckArgs(args []string) error {
-	switches := []string{"--prune", "--recursive", "-R", "--update-secrets", "--allow-moves", "--one-group",
-		"--hcl2-strict", "--no-pin"}
+	switches := []string{"--prune", "--recursive", "-R", "--update-secrets", "--keep-secrets", "--allow-moves",
+		"--one-group", "--hcl2-strict", "--no-pin"}
 	withValue := []string{"--filename", "-f", "--var", "--var-file", "--env-file", "--profile", "--project-name", "-p",
-		"--scale", "--skip", "--host-paths", "--pin"}
+		"--scale", "--skip", "--host-paths", "--keep-files", "--pin"}
 	if len(args) > maxArgs || len(strings.Join(args, "")) > maxArgsBytes {
 		return fmt.Errorf("the flags for apply exceed %d arguments or %d KiB", maxArgs, maxArgsBytes>>10)
 	}

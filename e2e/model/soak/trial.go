@@ -185,12 +185,7 @@ func (t *trial) request(
 		if err != nil || old.Stop { // an earlier attempt has stopped it
 			return nil, err
 		}
-		resp, err := c.ApplyJobs(ctx, &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: file}},
-			Stops: []state.JobAt{{Namespace: old.Namespace, ID: old.ID, JobModifyIndex: old.JobModifyIndex}}}, w)
-		if err != nil {
-			return nil, err
-		}
-		return &resp.Jobs[0], nil
+		return t.replace(ctx, c, old, file, w)
 	}
 
 	if step.Deployed != nil {
@@ -301,4 +296,29 @@ func (t *trial) status(ctx context.Context) string {
 		return err.Error()
 	}
 	return fmt.Sprintf("allocations:\n%shealth: %q\n", t.dump(ctx, t.site.Namespace), problems)
+}
+
+// replace applies a job and stops an old one, in the stack of that or in a new one.
+func (t *trial) replace(
+	ctx context.Context, c *api.Client, old *api.JobView, file *state.Job, w api.WriteOptions,
+) (*api.JobRegisterResponse, error) {
+	req := &api.ApplyRequest{
+		Stack: file.ID, Namespace: old.Namespace, Jobs: []api.ApplyJob{{Job: file}},
+		Stops: []state.JobAt{{Namespace: old.Namespace, ID: old.ID, JobModifyIndex: old.JobModifyIndex}},
+	}
+	if old.Stack != "" {
+		req.Stack = old.Stack
+	}
+
+	if stack, _, err := c.Stack(ctx, req.Stack, t.query()); err == nil {
+		req.StackModifyIndex = stack.ModifyIndex
+	} else if !errors.Is(err, api.ErrNotFound) {
+		return nil, err
+	}
+
+	resp, err := c.ApplyJobs(ctx, req, w)
+	if err != nil {
+		return nil, err
+	}
+	return &resp.Jobs[0], nil
 }

@@ -9,14 +9,12 @@ import { getParam } from "../router";
 import type { JobListItem } from "../types";
 import { ContainerFields, focusInvalid } from "./fields";
 import { generate, type Request, serviceWarnings, useGenerated } from "./generate";
-import type { Proposal } from "./proposal";
+import { type Proposal, nameTakenAdvice } from "./proposal";
 import { prepareSecrets, secretPath } from "./secrets";
 import { defaults, isValid, settingsOf } from "./values";
 
 export const nameProblem = (name: string) =>
   !/^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$/.test(name) && "Use up to 50 lowercase letters, digits and hyphens.";
-
-const nameTakenAdvice = "Choose another name, or change that job on its page.";
 
 /** Suggests a job name for an image: "shop" for "registry.example.com/team/shop:4". */
 const nameFromImage = (image: string) =>

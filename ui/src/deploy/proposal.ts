@@ -1,5 +1,7 @@
 import type { JobConvertAnswer } from "../types";
 
+export const nameTakenAdvice = "Choose another name, or change that job on its page.";
+
 /** A generated job file, which the user then edits, plans and runs. It is kept in memory only. */
 export interface Proposal {
   source: string;

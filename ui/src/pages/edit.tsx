@@ -15,7 +15,7 @@ import { type Draft, saveDraft, loadSavedDraft, fetchDraft, jobSpec } from "../c
 import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersionsAnswer, TextNote } from "../types";
 import { isManifest } from "../deploy/detect";
 import { pinImages } from "../deploy/pin";
-import type { Proposal } from "../deploy/proposal";
+import { type Proposal, nameTakenAdvice } from "../deploy/proposal";
 import { toApiError } from "../manage/form";
 import { useTargetNamespace } from "../overview";
 import { examples } from "./examples";
@@ -140,9 +140,19 @@ export function JobEditor(p: {
       clearTimeout(timer);
     };
   }, [text]);
+  const updatePlan = async (target: Draft, counts: boolean) => {
+    const next = await makePlan(target, namespace, counts);
+
+    // A form describes a whole job, so it would drop the volumes and settings of an existing one.
+    if (generated && next.view.JobModifyIndex) {
+      setPlanned(undefined);
+      throw new ApiError("conflict", `the job ${next.job.ID} already exists`, nameTakenAdvice);
+    }
+    setPlanned(next);
+  };
   const plan = (counts = preserveCounts, target = draft) =>
     withBusy(async () => {
-      setPlanned(await makePlan(target, namespace, counts));
+      await updatePlan(target, counts);
       setNotes([]);
     });
   useEffect(() => {
@@ -159,7 +169,7 @@ export function JobEditor(p: {
         Submission: { Source: draft.source, Format: format, Variables: draft.variables },
       }).catch(async (e) => {
         // Plan again against the current job.
-        if (toApiError(e).code === "conflict") setPlanned(await makePlan(draft, namespace, preserveCounts));
+        if (toApiError(e).code === "conflict") await updatePlan(draft, preserveCounts);
         throw e;
       });
       save(null);

@@ -36,6 +36,7 @@ type applyOptions struct {
 
 	skip          []string
 	updateSecrets bool
+	keepSecrets   bool
 	converted     *kubernetes.Result // nil if the input has no manifests
 
 	compose    composeOptions
@@ -47,6 +48,7 @@ type applyOptions struct {
 	storedProject *state.Job    // nil if the project is new
 	storedRelease state.Release // its record
 	pull          bool
+	keepFiles     []string
 	projectInput  compose.Input
 	versioned     []*versionedSet   // see planVersioned
 	copyNodes     map[string]string // see planCopies
@@ -69,9 +71,10 @@ Files in a directory that define no job, such as variable files, are skipped.
 
 Kubernetes manifests (*.yaml, *.yml, *.json) run as the jobs that "drover convert"
 writes for them. In a directory, they are read only if it has no job files. Each
-Secret is stored as the variable secrets/NAME. Later applies add new items, but
-change or remove stored ones only with --update-secrets. Removing any other
-object from a job, such as an Ingress, requires --prune.
+Secret is stored as the variable secrets/NAME. Later applies add new items. To
+change or remove stored ones, add --update-secrets; for a chart that generates
+passwords, add --keep-secrets. Removing any other object from a job, such as an
+Ingress, requires --prune.
 
 A Compose project runs as one job, in a stack of the same name. Later files
 override earlier ones. In a directory without job files or manifests, compose.yml
@@ -80,6 +83,7 @@ and passwords are stored as variables, and follow the files.
 Removing a service requires --prune, which stops no other job without --stack.
 Services with "build" are built and then imported or pushed, as by "drover deploy".
 Other services keep their image until its name changes or you add --pull.
+A writable directory is copied into its volume once, and later edits are refused.
 
 Env files, Compose secrets and Kubernetes Secrets may be encrypted with SOPS and
 age. Keys are read from SOPS_AGE_KEY, SOPS_AGE_KEY_FILE and sops/age/keys.txt.
@@ -88,12 +92,10 @@ With --dry-run, the command checks every file, shows the plan, and ends with a
 checklist of what the jobs need and the cluster lacks: variables, volumes,
 datacenters, node attributes, node settings, entry points and middlewares.
 
-With --prune, jobs that have no file are stopped in the same step, after the
-command shows the full plan and prompts for confirmation. Pruning affects jobs
-that belong to no stack, in the namespaces of the files and in --namespace.
-
-With --stack, the jobs form a named set. --prune then stops only jobs of that
-stack, and "drover stack revert" reverts all its jobs together.
+With --stack, the jobs form a named set, which "drover stack revert" reverts
+together. With --prune, the jobs of that stack that have no file are stopped in
+the same step, after the command shows the full plan and prompts for
+confirmation. Without --stack, a --prune that would stop a job is refused.
 
 Exit codes:
   0  all jobs were registered, or with --dry-run, would be
@@ -101,7 +103,6 @@ Exit codes:
   2  with --wait, an allocation cannot be placed`,
 		Example: `  drover apply -f jobs/
   drover apply -f jobs/ --recursive --dry-run
-  drover apply -f jobs/ --prune
   drover apply -f web.hcl -f db.hcl --wait
   drover apply -f shop/ --stack shop --prune
   drover apply -f compose.yml -f compose.prod.yml --profile mail
@@ -114,6 +115,9 @@ Exit codes:
 			}
 			if o.pull && o.pin.Mode() == api.PinKeep {
 				return errors.New("--pull and --pin=keep contradict each other; omit one of them")
+			}
+			if o.updateSecrets && o.keepSecrets {
+				return errors.New("--update-secrets and --keep-secrets contradict each other; omit one of them")
 			}
 			if o.git != nil {
 				return o.applyFromGit(cmd.Context(), a)
@@ -128,7 +132,7 @@ Exit codes:
 	fs.StringArrayVarP(&o.paths, "filename", "f", nil,
 		"`file` or directory to apply, or - for standard input (repeatable)")
 	fs.BoolVarP(&o.recursive, "recursive", "R", false, "include subdirectories")
-	fs.BoolVar(&o.prune, "prune", false, "stop jobs that have no file, and removed Compose services")
+	fs.BoolVar(&o.prune, "prune", false, "stop the stack's jobs that have no file, and removed Compose services")
 	fs.StringVar(&o.stack, "stack", "", "apply the jobs as this `stack`, a named set of jobs")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what the jobs need, without applying them")
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
@@ -136,6 +140,9 @@ Exit codes:
 	fs.BoolVar(&o.mayMove, "allow-moves", false, "let Compose services leave their address and image volumes behind")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
 	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored variables with the manifests' Secrets")
+	fs.BoolVar(&o.keepSecrets, "keep-secrets", false, "keep stored values that differ from the manifests' Secrets")
+	fs.StringArrayVar(&o.keepFiles, "keep-files", nil,
+		"keep the volume of a mounted `path` although its files have changed (repeatable)")
 	fs.BoolVar(&o.pull, "pull", false, "update Compose services to the current builds of their image tags")
 	o.build.addFlags(cmd)
 	addSkipFlag(cmd, &o.skip)

@@ -61,7 +61,7 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 		return err
 	}
 
-	req, err := o.checkRequest(ctx, a, c, files)
+	req, err := o.checkRequest(ctx, c, files)
 	if err != nil {
 		return err
 	}
@@ -114,8 +114,7 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 
 // checkRequest returns the request that checks the valid files. It includes the jobs to prune, unless one of them may
 // belong to a file that cannot be read.
-func (o *applyOptions) checkRequest(ctx context.Context, a *cli.App, c *api.Client,
-	files *jobFiles) (*api.ApplyRequest, error) {
+func (o *applyOptions) checkRequest(ctx context.Context, c *api.Client, files *jobFiles) (*api.ApplyRequest, error) {
 	req := &api.ApplyRequest{Stack: o.stack, Manifests: o.manifestSet()}
 	for _, f := range files.valid {
 		req.Jobs = append(req.Jobs, api.ApplyJob{Job: f.job})
@@ -124,7 +123,7 @@ func (o *applyOptions) checkRequest(ctx context.Context, a *cli.App, c *api.Clie
 		return req, nil
 	}
 
-	s, err := o.readSet(ctx, a, c, files.valid)
+	s, err := o.readSet(ctx, c, files.valid)
 	if err != nil {
 		return nil, err
 	}

@@ -147,8 +147,8 @@ func (o *applyOptions) checkGitRun(ctx context.Context, a *cli.App, c *api.Clien
 	if err := o.checkMembers(a, s); err != nil {
 		return err
 	}
-	if err := o.git.checkSecrets(s.secrets); err != nil || o.project == nil {
-		return err
+	if o.project == nil {
+		return nil
 	}
 
 	for _, m := range o.project.Mounts {

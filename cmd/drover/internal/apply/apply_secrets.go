@@ -70,7 +70,7 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 
 	for _, s := range all {
 		s.fromGit = o.git != nil
-		update := o.updateSecrets || (s.decrypted && s.fromGit)
+		update := o.updateSecrets || (s.decrypted && s.fromGit && !o.keepSecrets)
 		err := s.plan(ctx, c, update)
 
 		// A pipeline that has the key may leave it to another token to import the Secret.
@@ -79,11 +79,40 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 		} else if err != nil {
 			return nil, fmt.Errorf("nothing was applied because a Secret cannot be stored: %w", err)
 		}
+		if err := o.checkDelivered(s); err != nil {
+			return nil, err
+		}
 	}
 	if err := errs.First(o.checkUnset(all), o.checkUndecrypted(all)); err != nil {
 		return all, err
 	}
 	return all, o.checkOptional(all)
+}
+
+// checkDelivered refuses a Secret whose variable would keep other values, unless the user has chosen that. Replacing
+// them unasked would rotate the passwords that a chart generates each time that it is rendered.
+func (o *applyOptions) checkDelivered(s *secretChange) error {
+	update, keep := "add --update-secrets", "add --keep-secrets"
+	if s.fromGit {
+		update = "encrypt the Secret with SOPS, or follow with `-- --update-secrets`"
+		keep = "follow with `-- --keep-secrets`"
+	}
+
+	switch {
+	case o.keepSecrets:
+		return nil
+	case s.unreadable:
+		return fmt.Errorf("nothing was applied because the token may not compare %s with its Secret\n  Use a token or "+
+			"policy that may list and write it. To keep the stored values, %s", s, keep)
+	case len(s.kept) == 0:
+		return nil
+	case s.fromGit && len(s.contested) == 0: // a user may have added them to the variable
+		o.git.addWarning(fmt.Sprintf("%s keeps %s, which its Secret lacks; to remove such items, follow with "+
+			"`-- --update-secrets`", s, strings.Join(s.kept, ", ")))
+		return nil
+	}
+	return fmt.Errorf("nothing was applied because %s differs from its Secret in %s\n  To replace the stored values, "+
+		"%s\n  To keep them, as for a chart that generates passwords, %s", s, strings.Join(s.kept, ", "), update, keep)
 }
 
 // plan reads the stored variable, and decides which of its items stay.
@@ -336,8 +365,8 @@ func (all secretChanges) print(a *cli.App, dryRun bool) {
 		}
 
 		if len(s.kept) > 0 {
-			fmt.Fprintf(a.Err, "%s differs from its Secret, and keeps the stored value of %s. To replace it, add "+
-				"--update-secrets.\n", name, strings.Join(s.kept, ", "))
+			fmt.Fprintf(a.Err, "%s differs from its Secret, and keeps the stored value of %s.\n", name,
+				strings.Join(s.kept, ", "))
 		}
 	}
 }

@@ -32,7 +32,7 @@ type jobSet struct {
 
 // buildSet is like readSet, but also plans the Secrets and pins the jobs' images.
 func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
-	s, err := o.readSet(ctx, a, c, files)
+	s, err := o.readSet(ctx, c, files)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
 // which other jobs to stop.
-func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
+func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFile) (*jobSet, error) {
 	s := &jobSet{prune: o.prune, orphans: o.orphans, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
 	namespaces := map[string]bool{}
 	var jobs []*state.Job
@@ -91,8 +91,6 @@ func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, f
 		case !cli.IsNotFound(err):
 			return nil, err
 		}
-	} else if ns := a.CurrentNamespace(); ns != "" && o.prune && o.converted == nil { // manifests may not use it
-		namespaces[ns] = true
 	}
 	stored := map[state.JobKey]api.JobListItem{}
 	for _, ns := range cli.SortedKeys(namespaces) {
@@ -123,9 +121,6 @@ func (s *jobSet) addPruned(list []api.JobListItem, jobs []*state.Job) {
 	skip := map[state.JobKey]bool{}
 	for _, j := range jobs {
 		skip[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = true
-	}
-	for _, stop := range s.Stops { // already added by --namespace '*', which overlaps all other namespaces
-		skip[state.JobKey{Namespace: stop.Namespace, ID: stop.ID}] = true
 	}
 	for _, j := range list {
 		if !j.Stop && j.Stack == s.Stack && j.ParentID == "" && j.ScheduleOf == "" &&

@@ -4,9 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"maps"
 	"path/filepath"
 	"strings"
 
@@ -132,28 +130,6 @@ func (r *GitRun) addWarning(text string) {
 	r.Warnings = append(r.Warnings, r.hide(strings.TrimSuffix(text, ".")))
 }
 
-// checkSecrets rejects a Secret whose values would not replace the stored ones. It does nothing if r is nil.
-func (r *GitRun) checkSecrets(secrets secretChanges) error {
-	if r == nil {
-		return nil
-	}
-
-	for _, s := range secrets {
-		switch {
-		case len(s.contested) > 0:
-			return fmt.Errorf("nothing was applied because %s differs from its Secret in %s\n  To replace the stored "+
-				"values, encrypt the Secret with SOPS, or follow with `-- --update-secrets`. To keep them, follow "+
-				"with `-- --skip Secret/%s`", s, strings.Join(s.contested, ", "), filepath.Base(s.path))
-		case len(s.kept) > 0: // a user may have added them
-			r.addWarning(fmt.Sprintf("%s keeps %s, which its Secret lacks; to remove such items, follow with "+
-				"`-- --update-secrets`", s, strings.Join(s.kept, ", ")))
-		case s.unreadable:
-			r.addWarning(fmt.Sprintf("%s is not updated, because the stack's policy may not read it", s))
-		}
-	}
-	return nil
-}
-
 // checkCiphertext reports a job file that has copied encrypted values into its job, as with file(). Outside Git that is
 // only a warning, because the task may decrypt them.
 func (o *applyOptions) checkCiphertext(a *cli.App, path string, j *state.Job) error {
@@ -167,40 +143,4 @@ func (o *applyOptions) checkCiphertext(a *cli.App, path string, j *state.Job) er
 		return nil
 	}
 	return errors.New(problem + "; store them with `drover var put`, or use filebase64 for a task that decrypts them")
-}
-
-// warnOfChangedSeeds names the paths that differ from what their volumes were filled from, and records the digests in
-// the job's record. A project that was last applied without Git has no record, so its files count as unchanged.
-func (o *applyOptions) warnOfChangedSeeds(ctx context.Context, a *cli.App, c *api.Client, release *state.Release) {
-	if o.git == nil {
-		return
-	}
-
-	seeds, hasRecord := map[string]string{}, len(o.storedRelease.Seeds) > 0
-	maps.Copy(seeds, o.storedRelease.Seeds)
-
-	for _, fill := range o.project.Fills {
-		if isCopy(fill.Volume) || seeds[fill.Volume] == fill.Digest {
-			continue
-		}
-
-		// If the volume cannot be read, filling it reports that.
-		v, _ := filler{c: c, job: o.projectJob}.volume(ctx, fill.Volume)
-		if !hasRecord || fill.InJob || v == nil || v.Unfilled {
-			seeds[fill.Volume] = fill.Digest
-			continue
-		}
-		o.warn(a, fmt.Sprintf("%s has changed, but volume %q was filled only once and keeps its files; if its "+
-			"services only read them, add :ro to the mounts", o.inProject(fill.Source), fill.Volume))
-	}
-	release.Seeds = seeds
-}
-
-// inProject returns an absolute path relative to the project, because the place of the checkout means nothing to users.
-func (o *applyOptions) inProject(path string) string {
-	dir, _ := filepath.Abs(o.projectInput.Dir) // the conversion has reported the error
-	if rel, err := filepath.Rel(dir, path); err == nil {
-		return rel
-	}
-	return path
 }

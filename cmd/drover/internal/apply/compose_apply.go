@@ -168,12 +168,14 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 	if err := o.checkMounts(ctx, c); err != nil {
 		return err
 	}
+	if err := o.recordCheckout(ctx, c, o.projectFile(files).release); err != nil {
+		return err
+	}
 	if err := o.buildProject(ctx, a); err != nil {
 		return err
 	}
 
 	o.warnOfMounts(a)
-	o.warnOfChangedSeeds(ctx, a, c, o.projectFile(files).release)
 	return o.planVersioned(ctx, c, o.projectFile(files).submission)
 }
 

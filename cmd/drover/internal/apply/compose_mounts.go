@@ -49,21 +49,20 @@ func mayFill(ctx context.Context, c *api.Client, namespace string) bool {
 	return err != nil || self.Management || self.Open || slices.Contains(self.Capabilities, string(api.CapVolumeWrite))
 }
 
-// checkMounts refuses to replace the project's files in a running service with nothing, or with an old copy.
+// checkMounts refuses to replace the project's files in a service with nothing, or with an old copy.
 func (o *applyOptions) checkMounts(ctx context.Context, c *api.Client) error {
 	j := o.storedProject
-	if j == nil || j.Stop {
+	if j == nil {
 		return nil
 	}
 
-	stop := wording.InlineCommand("job stop", j.Namespace, j.ID)
 	for _, m := range o.project.Mounts {
 		if m.Empty && !isCopy(m.Volume) && mountsProjectFiles(j, m) {
 			return fmt.Errorf("nothing was applied because %s is missing or empty, and service %q would lose the "+
-				"files in %s\n  Restore or build them. To go without them, remove the mount, or first run %s",
-				m.Path, m.Service, m.Target, stop)
+				"files in %s\n  Restore or build them. To go without them, remove the mount", m.Path, m.Service,
+				m.Target)
 		}
-		if m.State != compose.CopyAbandoned {
+		if m.State != compose.CopyAbandoned || j.Stop {
 			continue
 		}
 
@@ -75,7 +74,8 @@ func (o *applyOptions) checkMounts(ctx context.Context, c *api.Client) error {
 			return fmt.Errorf("nothing was applied because service %q would return to the older files in volume %q: "+
 				"%s is now writable, unreadable or too large to follow the project\n"+
 				"  To start from the project's files, run %s\n  To use the volume's files, first run %s",
-				m.Service, m.Volume, m.Path, wording.InlineCommand("volume delete", j.Namespace, m.Volume), stop)
+				m.Service, m.Volume, m.Path, wording.InlineCommand("volume delete", j.Namespace, m.Volume),
+				wording.InlineCommand("job stop", j.Namespace, j.ID))
 		}
 	}
 	return nil

@@ -72,9 +72,6 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	if err := o.git.checkSecrets(secrets); err != nil {
-		return err
-	}
 
 	if o.git != nil && o.git.Unconfirmed && secrets.replacesValues() {
 		secrets.print(a, true)

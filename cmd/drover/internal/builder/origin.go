@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -24,8 +23,7 @@ func (b *Build) Origin(ctx context.Context) (r state.Build) {
 	if err != nil { // such as a URL
 		return r
 	}
-	dockerfile, _ := os.ReadFile(b.Dockerfile) // the builder reports a missing file
-	r.Path, r.Dockerfile = hash(dir), hash(strings.ReplaceAll(string(dockerfile), "\r", ""))
+	r.Path = hash(dir)
 
 	if r.Commit, r.Dirty = Commit(ctx, dir); r.Commit == "" {
 		return r

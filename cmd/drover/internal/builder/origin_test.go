@@ -67,8 +67,8 @@ func TestOrigin(t *testing.T) {
 	for path, want := range map[string]bool{
 		"clone/backend": true, "shallow/backend": true, "crm/api": false, "blog/backend": false,
 	} {
-		if same, certain := first.Compare(origin(path).Project); same != want || !certain {
-			t.Errorf("%s: got same %t, certain %t", path, same, certain)
+		if same := first.Same(origin(path).Project); same != want {
+			t.Errorf("%s: got same %t", path, same)
 		}
 	}
 }

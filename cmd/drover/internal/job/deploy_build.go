@@ -95,28 +95,15 @@ func (o *deployOptions) checkProject(ctx context.Context, a *cli.App, draft *dep
 
 	group := o.Job.Group(draft.Group)
 	image, _ := group.Task(draft.Task).TaskImage()
-	built, _ := o.stored.Build(image) // without a record, nothing is certain
-	same, foreign := built.Compare(o.build.Origin(ctx).Project)
-	if same {
+	built, _ := o.stored.Build(image) // without a record, nothing matches
+	if built.Same(o.build.Origin(ctx).Project) {
 		return nil
 	}
 
-	hosts, s := hostsOf(group), o.Settings
-	if len(hosts) > 0 && len(s.Hosts) > 0 {
-		given := slices.Concat(s.Hosts, s.RemoveHosts, s.Redirects)
-		foreign = !slices.ContainsFunc(given, func(host string) bool { return slices.Contains(hosts, host) })
-	}
-
 	what, _, _ := strings.Cut(image, "@")
-	what = cmp.Or(strings.Join(hosts, ", "), what)
-	if foreign {
-		return fmt.Errorf("job %q (%s) seems to belong to another project than %s, so nothing was deployed\n  To "+
-			"create a separate job, choose another --name. To update this one, add --name %[1]s",
-			o.Name, what, o.build.Context)
-	}
-	fmt.Fprintf(a.Err, "Warning: this replaces the existing job %q (%s), because the directory has its name. If that "+
-		"is another project, interrupt the command and choose another --name.\n", o.Name, what)
-	return nil
+	return fmt.Errorf("job %q (%s) was not built from %s or a clone of it, so nothing was deployed\n  To create a "+
+		"separate job, choose another --name. To update this one, add --name %[1]s",
+		o.Name, cmp.Or(strings.Join(hostsOf(group), ", "), what), o.build.Context)
 }
 
 // buildRecords returns the record of the new build, if there is one, and then those of the existing job.
@@ -129,7 +116,7 @@ func (o *deployOptions) buildRecords() []state.Build {
 	r := o.build.Record
 	for _, old := range records {
 		// A shallow or local clone knows less than the next clone may need.
-		if same, certain := old.Compare(r.Project); same && certain && r.Commit != "" {
+		if old.Same(r.Project) && r.Commit != "" {
 			r.Root, r.Remote = cmp.Or(r.Root, old.Root), cmp.Or(r.Remote, old.Remote)
 		}
 	}

@@ -67,26 +67,21 @@ func TestDirectoryReplacesOnlyItsOwnJob(t *testing.T) {
 	first.build.Record.Digest = "sha256:aaaaaaaaaaaa"
 
 	for line, want := range map[string][2]string{ // with and without a record
-		"./crm/backend":                   {"quiet", "warned"},
-		"./crm/backend --host new.test":   {"quiet", "refused"},
-		"./copy/backend":                  {"warned", "warned"},
-		"./other/backend":                 {"refused", "warned"},
-		"./other/backend --host crm.test": {"warned", "warned"},
-		"./other/backend --host new.test --remove-host crm.test": {"warned", "warned"},
-		"./other/backend --host blog.test":                       {"refused", "refused"},
-		"./other/backend --host blog.test --name backend":        {"quiet", "quiet"},
+		"./crm/backend":                   {"accepted", "refused"},
+		"./crm/backend --host new.test":   {"accepted", "refused"},
+		"./copy/backend":                  {"refused", "refused"},
+		"./other/backend":                 {"refused", "refused"},
+		"./other/backend --host crm.test": {"refused", "refused"},
+		"./other/backend --name backend":  {"accepted", "accepted"},
 	} {
 		for i, stored := range []state.Release{{Builds: first.buildRecords()}, {}} {
 			o, _ := deployWith(t, line)
 			o.Job, o.stored = built.Job, stored
-			var out strings.Builder
 			draft := &deploy.JobGenerateResponse{Group: "backend", Task: "backend"}
 
-			got := "quiet"
-			if o.checkProject(t.Context(), &cli.App{Err: &out}, draft) != nil {
+			got := "accepted"
+			if o.checkProject(t.Context(), &cli.App{}, draft) != nil {
 				got = "refused"
-			} else if strings.Contains(out.String(), `job "backend" (crm.test)`) {
-				got = "warned"
 			}
 			if got != want[i] {
 				t.Errorf("%s, with a record %t: %s, want %s", line, i == 0, got, want[i])

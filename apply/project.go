@@ -1,0 +1,78 @@
+package apply
+
+import (
+	"cmp"
+
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+)
+
+// project is a version of a job with its record.
+type project struct {
+	*state.Job
+	release state.Release
+}
+
+// storedProject returns the current version of a job. Its Job is nil if there is none.
+func storedProject(snap *state.Snapshot, namespace, id string) project {
+	j := snap.Job(namespace, id)
+	if j == nil || j.Purge {
+		return project{}
+	}
+	return project{Job: j, release: snap.Release(j)}
+}
+
+// CheckStandalone refuses to convert a Compose file without its directory if that would replace an applied project.
+func CheckStandalone(snap *state.Snapshot, namespace, id string) error {
+	if storedProject(snap, namespace, id).release.Origin != state.FromCompose {
+		return nil
+	}
+	return refusal(cause.OtherProject, "choose another name, or update it with `drover apply` in its directory",
+		"project %q already exists, and a Compose file alone lacks its secrets and mounted files", id)
+}
+
+// ContinueProject compares the job of a Compose project with its stored version. It refuses what another directory
+// would break, and adds to the job and its record what that directory lacks. release may be nil. isInherited is set if
+// the request had none, so that its directory is unknown.
+func ContinueProject(snap *state.Snapshot, j *state.Job, release *state.Release, isInherited bool) (
+	warnings []string, err error,
+) {
+	old := storedProject(snap, j.Namespace, j.ID)
+	if old.Job == nil || release == nil || release.Origin != state.FromCompose {
+		return nil, nil
+	}
+
+	next := project{Job: j}
+	if !isInherited {
+		next.release = *release
+	}
+	if err := next.checkName(old); err != nil {
+		return nil, err
+	}
+	if err := next.checkSources(old); err != nil {
+		return nil, err
+	}
+
+	// A shallow or local clone knows less than the next clone may need.
+	if was, is := old.release.Project, &release.Project; is.InGit() && was.Same(*is) {
+		is.Root, is.Remote = cmp.Or(is.Root, was.Root), cmp.Or(is.Remote, was.Remote)
+	}
+
+	next.keepFileMounts(snap, old)
+	return next.keepCopiedFiles(old), nil
+}
+
+// checkName refuses to replace a job only because a directory has its name.
+func (p project) checkName(old project) error {
+	isSame := old.release.Project.Same(p.release.Project)
+
+	// A job that was converted or applied without a record of its directory gets one now.
+	isUnknown := old.release.Project == state.Project{} && old.release.IsCompose()
+	if isSame || isUnknown || !p.release.DefaultName {
+		return nil
+	}
+
+	return refusal(cause.OtherProject, "to run a separate project, set another `name` in the Compose file; to update "+
+		"this one, add --project-name "+p.ID, "job %q has the name of the project's directory, but comes from another "+
+		"directory or repository", p.ID)
+}
