@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -64,31 +65,17 @@ func TestQuotaIsSetWhileDataNodeIsDown(t *testing.T) {
 	checkCachedReservations(w)
 }
 
-func TestQuotaShrinksWhileAnUpdateCountsOnIt(t *testing.T) {
-	sized := func(count, cpu int) *state.Job {
-		return job("web", func(j *state.Job) {
-			g := &j.TaskGroups[0]
-			g.Count, g.Tasks[0].Resources.CPU = count, cpu
-			g.Tasks[0].Config["image"] = fmt.Sprint("v", cpu)
-		})
-	}
+// A decision that has read the quota is outdated once another job uses more of it, even if nothing waits yet.
+func TestJobThatReadItsQuotaIsEvaluatedWhenThatChanges(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a")
-	w.setQuota(state.QuotaResources{CPU: 300})
-	w.register(sized(2, 100))
-	w.settle()
+	w.setQuota(state.QuotaResources{Allocations: 10})
+	w.register(job("web"))
+	w.pass()
 
-	// The update fits once the second allocation has stopped.
-	w.register(sized(1, 250))
-	w.converge()
-	if b := w.snap().Job("default", "web").Blocked; b != nil {
-		t.Fatalf("the job is blocked: %s", b.Reason)
-	}
-
-	w.setQuota(state.QuotaResources{CPU: 200})
-	w.converge()
-	if w.snap().Job("default", "web").Blocked == nil {
-		t.Error("the job is not blocked")
+	entry := w.cur.requeue.get(state.JobKey{Namespace: "default", ID: "web"})
+	if want := quotaKey(w.snap().QuotaOf("default")); !slices.Contains(entry.awaited, want) {
+		t.Errorf("the job awaits %v, want %v", entry.awaited, want)
 	}
 }
 

@@ -398,6 +398,11 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 		return "no allocations are available: " + describeFailure(progress.failed)
 	case deadline > 0:
 		d.due = earlier(d.due, due)
+
+		// A placement ends the extension for allocations that are stopping, so the next pass computes it again.
+		isExtended := due > g.rollout.Since+int64(deadline)
+		isEmpty := func(s slot) bool { return len(s.live) == 0 }
+		d.retryAlways = d.retryAlways || (isExtended && slices.ContainsFunc(g.slots, isEmpty))
 	}
 	return ""
 }

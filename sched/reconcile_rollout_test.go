@@ -54,6 +54,8 @@ func (r *rolloutHistory) countSlotsBelow(s *state.Snapshot, limit int) (c slotCo
 		filled[a.Index] = filled[a.Index] || !a.Canary
 		switch {
 		case !s.Live(a):
+		case a.Canary && s.Ready(a) && !state.SameWork(s.JobVersion("default", "web", a.JobVersion), j, "web"):
+			// The canary of an earlier version may stay until another allocation serves.
 		case a.Canary:
 			c.canaries++
 		default:
@@ -318,3 +320,26 @@ func (r *rolloutHistory) checkRecovers() {
 }
 
 func canariesReady(j *state.Job) bool { return j.Rollout.Groups["web"].Ready }
+
+func TestPlacementEndsTheExtensionOfADeadline(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("a")
+	w.node("b")
+	run := func(image string) {
+		w.register(job("web", func(j *state.Job) {
+			g := &j.TaskGroups[0]
+			g.Count, g.Tasks[0].KillTimeout, g.Tasks[0].Config["image"] = 1, time.Hour, image
+			(&story{w: w}).updateOf(g, "deadline=10s")
+		}))
+		w.converge()
+	}
+	run("v1")
+	w.must(state.StopJob{Namespace: "default", JobID: "web", Time: w.now})
+	w.converge()
+
+	run("v2") // while v1 is stopping
+	want := w.now + int64(10*time.Second)
+	if _, _, wake := Reconcile(w.snap(), w.cur, w.now); wake != want {
+		t.Errorf("the deadline is in %s, want 10s", time.Duration(wake-w.now))
+	}
+}
