@@ -20,6 +20,7 @@ func TestJobParserIgnoresDerivedFields(t *testing.T) {
 
 	values := map[reflect.Kind]string{
 		reflect.String: `"text"`, reflect.Bool: "true", reflect.Slice: `[{"A": 1}]`, reflect.Struct: `{"A": 1}`,
+		reflect.Pointer: `{"A": 1}`,
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[api.JobView]()) {
 		if f.Anonymous || len(f.Index) > 1 { // state.Job and its fields

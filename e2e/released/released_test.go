@@ -135,6 +135,42 @@ func openBackup(t *testing.T, commit string) {
 	}
 }
 
+// TestRiseKeepsJobFiles checks that the rise, which adds a record to each stored job file, changes none of them.
+func TestRiseKeepsJobFiles(t *testing.T) {
+	files := 0
+	for _, commit := range All() {
+		dir, _ := unpack(t, commit)
+		backup, err := os.ReadFile(filepath.Join(dir, "backup.snap"))
+		store := state.NewStore()
+		if err := errors.Join(err, store.Restore(bytes.NewReader(backup))); err != nil {
+			t.Fatal(err)
+		}
+
+		before := store.Snapshot()
+		after, result := before.With(before.Index()+1, before.LeadTerm(), state.RaiseLevel{
+			Term: before.LeadTerm(), Level: state.MaxLevel, Time: before.LatestTime(),
+		})
+		if err, failed := result.(error); failed {
+			t.Fatalf("%s: %v", commit, err)
+		}
+
+		for j := range before.Jobs() {
+			for _, v := range before.JobVersions(j.Namespace, j.ID) {
+				want := before.Submission(j.Namespace, j.ID, v.Version)
+				if got := after.Submission(j.Namespace, j.ID, v.Version); !reflect.DeepEqual(got, want) {
+					t.Errorf("%s: version %d of job %s has the file %+v, want %+v", commit, v.Version, j.ID, got, want)
+				}
+				if want != nil {
+					files++
+				}
+			}
+		}
+	}
+	if files == 0 {
+		t.Error("no release has stored a job file")
+	}
+}
+
 // TestLevelRises checks that raising the feature level of a released cluster assigns pod network numbers to its nodes
 // and lets namespaces keep using their images, and changes nothing else.
 func TestLevelRises(t *testing.T) {
@@ -245,6 +281,7 @@ func compareResponses(t *testing.T, n *agenttest.Node, responses map[string]json
 			// Raising the feature level assigned the node its pod network number. See TestLevelRises.
 			have, want := tables(t, response), tables(t, responses[path])
 			delete(want, state.TableNodes.String())
+			delete(want, "submissions") // see TestRiseKeepsJobFiles
 			compareTables(t, have, want)
 			continue
 		}
