@@ -32,7 +32,8 @@ func (req *applyEnvelope) attachOrigin(snap *state.Snapshot, job *state.Job) err
 		return nil
 	}
 
-	hint := "return to the file's count with " + wording.InlineCommand("job scale", job.Namespace, job.ID, "GROUP", "auto")
+	reset := wording.InlineCommand("job scale", job.Namespace, job.ID, "GROUP", "auto")
+	hint := "return to the file's count with " + reset
 	if job.Origin != nil && job.Origin.KeepCount {
 		hint = "set replicas"
 	}

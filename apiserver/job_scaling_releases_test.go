@@ -81,7 +81,7 @@ func TestReleasesKeepAScaledCount(t *testing.T) {
 	for name, test := range map[string]func(s scaledStack){
 		"unchanged": func(s scaledStack) {
 			resp := s.release("one", 1)
-			if warnings := strings.Join(resp.Warnings, "\n"); resp.Changed || !strings.Contains(warnings, "scaled to 3") {
+			if resp.Changed || !strings.Contains(strings.Join(resp.Warnings, "\n"), "scaled to 3") {
 				s.t.Errorf("got %+v", resp)
 			}
 		},

@@ -139,8 +139,7 @@ type Job struct {
 	// DeclaredCounts has the count in the job's file for each group without a scaling block that a user has scaled to
 	// another count. Set by the cluster. From level 8 on.
 	DeclaredCounts map[string]int `json:",omitempty"`
-	// Paused is set if a user has stopped this job for a GroupSchedule. Releases then update it without starting it. Set
-	// by the cluster. From level 8 on.
+	// Paused keeps releases from starting a GroupSchedule's job that a user has stopped. From level 8 on.
 	Paused bool `json:",omitempty"`
 }
 

@@ -401,7 +401,8 @@ func (t *tx) restartJob(old *Job) RegisterJobResult {
 		j.restoreDeclaredCounts()
 		j.Scaled, j.DeclaredCounts, j.Replaces = nil, nil, nil
 	}
-	j.Stop, j.Purge, j.Paused, j.ReplacedBy = false, false, false, nil
+	j.Stop, j.Purge, j.Paused = false, false, false
+	j.ReplacedBy = nil
 	j.Hold = old.holdAfterStart()
 	j.PurgeIndex = t.purgeIndex(old)
 	j.Runs = t.nextRuns(old, old)

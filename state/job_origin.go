@@ -155,7 +155,7 @@ func (j *Job) InheritCount(stored *Job) {
 	}
 	j.keepScaledCounts(stored)
 
-	if !j.omitsCount() || stored.Origin != nil && stored.Origin.Kind != j.Origin.Kind {
+	if !j.omitsCount() || (stored.Origin != nil && stored.Origin.Kind != j.Origin.Kind) {
 		return
 	}
 

@@ -52,7 +52,7 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		return nil, err
 	}
 
-	v.isNamed = env["COMPOSE_PROJECT_NAME"] != "" || slices.ContainsFunc(in.Files, Source.hasName)
+	v.isNamed = in.isNamed(env)
 	p, err := loadProject(ctx, details, loader.WithProfiles(in.profiles(env)), func(o *loader.Options) {
 		o.SkipResolveEnvironment = true
 		o.Interpolate.Substitute = func(text string, lookup template.Mapping) (string, error) {
@@ -89,6 +89,11 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		return nil, in.explain(err)
 	}
 	return p, nil
+}
+
+// isNamed reports whether the environment or a file gives the project its name.
+func (in Input) isNamed(env types.Mapping) bool {
+	return env["COMPOSE_PROJECT_NAME"] != "" || slices.ContainsFunc(in.Files, Source.hasName)
 }
 
 // hasName reports whether a document of a file has the key name.
