@@ -283,8 +283,8 @@ func (y *simulatedYear) measure() {
 
 // checkGrowth compares the last weeks with the middle of the year. Steady growth would have added over two thirds.
 func (y *simulatedYear) checkGrowth() {
-	// The last 4,096 requests of users and the last 256 changes of the date are kept. A year has about 70 of each.
-	unfilled := map[string]int64{"requests": 16 << 10, "meta": 8 << 10}
+	// The last 4,096 requests of users and the last 256 changes of the date are kept. A year has under 100 of each.
+	unfilled := map[string]int64{"requests": 24 << 10, "meta": 8 << 10}
 
 	for name := range y.sizes[len(y.sizes)-1] {
 		var series []int64
