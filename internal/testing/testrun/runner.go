@@ -66,7 +66,7 @@ func (r *runner) runQueues(queues []queue) {
 
 func (r *runner) goTest(c command) error {
 	// `make check` runs vet.
-	args := []string{"test", "-json", "-vet=off", "-timeout=40m", "-run=" + pattern(c.tests)}
+	args := []string{"test", "-json", "-vet=off", "-timeout=60m", "-run=" + pattern(c.tests)}
 	if !c.cached {
 		args = append(args, "-count=1")
 	}
