@@ -120,7 +120,7 @@ func (s *Snapshot) runsOnly(j *Job, group string) bool {
 		running++
 	}
 
-	// An empty slot may have a volume of its own, which an interrupted update has not reached.
+	// An empty slot may have a per_alloc volume, which an interrupted update has not reached.
 	g := j.Group(group)
 	isPerAlloc := func(r VolumeRequest) bool { return r.PerAlloc }
 	if s.Level() >= feature.DefaultSnapshots && slices.ContainsFunc(g.VolumeRequests(), isPerAlloc) {

@@ -80,7 +80,7 @@ func TestFailedReleaseIsNotDescribedAsRunning(t *testing.T) {
 			runs, fixed := uint64(0), uint64(2)
 			isOlder := app.NewerRelease != nil && app.DeployTime == before.DeployTime
 			isRollback := tc.code == state.JobIsRolledBack
-			if isRollback { // which is a release of its own
+			if isRollback { // which is a separate release
 				runs, fixed = 2, 3
 			}
 			if *app.Release != runs || isOlder == isRollback {

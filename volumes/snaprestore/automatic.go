@@ -68,7 +68,7 @@ func hasServed(snap *state.Snapshot, j *state.Job, group string) bool {
 	return false
 }
 
-// heals reports whether a group returns with its data if it can. Kubernetes never rolls back a pod by itself.
+// heals reports whether a group returns with its data if it can. Kubernetes never rolls back a pod automatically.
 func heals(g *state.TaskGroup) bool {
 	keepsFailed := (g.Update.NoFallback && !g.Update.FallBackTogether) || g.Pod != nil
 	return g.RollsOut() && (!keepsFailed || g.Update.RevertData || g.Update.NewerImages == state.NewerImagesAuto)

@@ -97,7 +97,7 @@ func (h *history) addAlloc(a *state.Alloc) {
 	}
 }
 
-// addCommand adds the before_deploy command of a deployment, which runs as a job of its own.
+// addCommand adds the before_deploy command of a deployment, which runs as a separate job.
 func (h *history) addCommand(d *state.Deployment) {
 	g, _ := d.Job.BeforeTask()
 	if g == nil {
@@ -134,7 +134,7 @@ func (h *history) addWrites(v *state.Job, group string, a *state.Alloc) {
 		return
 	}
 
-	// The conversion of a Compose file adds a multi-writer mode by itself, for replicas of one version.
+	// The conversion of a Compose file adds a multi-writer mode automatically, for replicas of one version.
 	statesMode := !h.snap.Release(v).IsCompose() && v.Group(group).Pod == nil
 
 	n := h.snap.Node(a.NodeID)

@@ -15,7 +15,7 @@ import (
 //   - A restore that no user has asked for removes no write that a client was promised.
 //   - A release first starts on a pool volume once a snapshot has all the data.
 //   - A revert with data returns to data that its version wrote last, and records a snapshot of what it replaces.
-//   - A release that a user has scaled to 0 does not return by itself.
+//   - A release that a user has scaled to 0 does not return automatically.
 
 // maxVolumes is the largest number of volumes that a job has.
 const maxVolumes = 2
