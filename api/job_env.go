@@ -13,7 +13,8 @@ type EnvFileValue struct {
 
 // EnvFileChange sets values of a job's env files, and keeps the others.
 type EnvFileChange struct {
-	Set map[string]string
+	Set   map[string]string
+	Unset []string `json:",omitempty"`
 	// Task, as [GROUP/]TASK, selects the env file if tasks have different values of a name, or it is new.
 	Task string `json:",omitempty"`
 }

@@ -66,6 +66,8 @@ type JobRegisterRequest struct {
 	// Release records what the job was made of. Without it, the leader derives one from Submission and the stored job.
 	// An empty Origin is derived too. A cluster below level 8 stores no record.
 	Release *state.Release `json:",omitempty"`
+
+	Allow Allow `json:",omitzero"`
 }
 
 // JobRegisterResponse is the result of registering a job.
@@ -105,6 +107,8 @@ type JobPlanRequest struct {
 	Job  *state.Job
 	Diff bool   `json:",omitempty"` // accepted for compatibility: the differences are always included
 	Pin  string `json:",omitempty"` // as in JobRegisterRequest
+
+	Allow Allow `json:",omitzero"` // likewise
 }
 
 // JobPlanResponse describes what registering a job would do.

@@ -242,6 +242,7 @@ func Routes() []Route {
 		identityRoutes(),
 		variableRoutes(),
 		envFileRoutes(),
+		inputRoutes(),
 		peerVariableRoutes(),
 	)
 	for i := range all {

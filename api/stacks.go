@@ -17,6 +17,8 @@ type ApplyRequest struct {
 	Namespace        string `json:",omitempty"` // namespace of the stack and all its jobs; empty means "default"
 	StackModifyIndex uint64 `json:",omitempty"` // must match the stored stack's; 0 means it must not exist
 
+	Allow Allow `json:",omitzero"`
+
 	Preview ApplyPreview `json:",omitzero"` // only for CheckApply
 
 	// Variables are written in the same step as the jobs. CheckApply ignores them.
@@ -62,6 +64,7 @@ type ApplyJob struct {
 
 	Submission *state.Submission `json:",omitempty"` // as in JobRegisterRequest
 	Release    *state.Release    `json:",omitempty"` // likewise
+	Project    *ProjectValues    `json:",omitempty"` // if the job is that of a Compose project
 }
 
 // ApplyResponse is the result of an ApplyRequest or of reverting a stack.
@@ -69,13 +72,17 @@ type ApplyResponse struct {
 	Jobs      []JobRegisterResponse // in the order of the request
 	Stopped   []state.JobKey        // jobs that it stopped
 	Warnings  []string              `json:",omitempty"` // about a revert
+	Plan      Plan                  `json:",omitzero"`  // of an apply
 	Index     uint64
 	RequestID string
 }
 
 // ApplyPlanResponse describes what an ApplyRequest would do. It has one plan per job, and each plan accounts for the
 // resources that earlier jobs use.
-type ApplyPlanResponse struct{ Jobs []JobPlanResponse }
+type ApplyPlanResponse struct {
+	Jobs []JobPlanResponse
+	Plan Plan `json:",omitzero"`
+}
 
 // ApplyCheckResponse lists what the cluster lacks for the jobs of an ApplyRequest.
 type ApplyCheckResponse struct {

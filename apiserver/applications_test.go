@@ -170,8 +170,8 @@ func TestApplicationOrigins(t *testing.T) {
 			j.TaskGroups[0].Tasks[0].Config = map[string]any{"image": "web:1@" + digest}
 			j.Meta = map[string]string{"header": header}
 			file := &state.Submission{Format: state.FormatHCL, Source: header + `job "web" {}`}
-			build := state.Build{Digest: state.ShortDigest(digest), Commit: strings.Repeat("c", 40)}
-			file.Source = state.Release{Builds: []state.Build{build}}.InComments(file.Source)
+			file.Source += fmt.Sprintf("\n// drover build: {\"Digest\":%q,\"Commit\":%q}\n", state.ShortDigest(digest),
+				strings.Repeat("c", 40))
 			h.must(state.RegisterJob{Job: j, Submission: file})
 
 			j = new(*j)

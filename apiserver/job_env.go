@@ -250,7 +250,8 @@ func checkNewEnvName(selected []envFile, name string) error {
 // withPaths returns the request that applies a job and its source with other paths, as a version of its stack.
 func withPaths(snap *state.Snapshot, job *state.Job, paths *strings.Replacer) *applyEnvelope {
 	text, _ := json.Marshal(job) // a stored job can be encoded
-	applied := appliedJSON{Job: []byte(paths.Replace(string(text))), JobModifyIndex: job.JobModifyIndex}
+	applied := appliedJSON{Job: []byte(paths.Replace(string(text))), JobModifyIndex: job.JobModifyIndex,
+		Release: &state.Release{}}
 	if stored := snap.Submission(job.Namespace, job.ID, job.Version); stored != nil {
 		applied.Submission = new(*stored)
 		applied.Submission.Source = paths.Replace(stored.Source)

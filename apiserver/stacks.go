@@ -22,6 +22,7 @@ func stackHandlers() handlers {
 		"job.apply":       withBody(applyJobs),
 		"job.apply.plan":  withBody(planApply),
 		"job.apply.check": withBody(checkApply),
+		"job.inputs":      read(readInputs, nil),
 		"stack.list":      read(listStacks, watchStacks),
 		"stack.read":      read(readStack, watchStacks),
 		"stack.revert":    withBody(revertStack),
@@ -37,6 +38,7 @@ type applyEnvelope struct {
 	Stack            string
 	Namespace        string
 	StackModifyIndex uint64
+	Allow            api.Allow
 	Preview          api.ApplyPreview
 	Variables        []api.ApplyVariable
 	Manifests        *origin.Manifests
@@ -51,6 +53,7 @@ type appliedJSON struct {
 	JobModifyIndex uint64
 	Submission     *state.Submission
 	Release        *state.Release
+	Project        *api.ProjectValues
 }
 
 // record returns the release to store with the parsed job. It adds to a Compose project what its checkout lacks.
@@ -66,6 +69,7 @@ func (a appliedJSON) record(snap *state.Snapshot, job *state.Job) (r *state.Rele
 type jobNotes struct {
 	warnings []string
 	pins     []api.ImagePin
+	secrets  []api.PlannedSecret
 }
 
 // parseApply parses and authorizes the jobs of an apply request.
@@ -102,12 +106,18 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		if err != nil {
 			return cmd, nil, err
 		}
+		values, err := c.bindValues(snap, req, a, job, release)
+		if err != nil {
+			return cmd, nil, err
+		}
+		cmd.Variables = append(cmd.Variables, values.writes...)
+
 		text, extra := storableSubmission(a.Submission)
 		warnings = slices.Concat(warnings, kept.warnings, keptFiles, extra)
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{
 			Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text, Release: release,
 		})
-		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), kept.pins})
+		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), kept.pins, values.plan})
 	}
 
 	if err := c.describeApplied(req, jobsOf(cmd), notes); err != nil {
@@ -133,7 +143,8 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 	if err := checkKeepsData(snap, cmd); err != nil { // also for a plan, which is not admitted
 		return cmd, nil, err
 	}
-	cmd.Variables, err = c.sealApplied(snap, req.Variables)
+	secrets, err := c.sealApplied(snap, req.Variables)
+	cmd.Variables = append(cmd.Variables, secrets...)
 	return cmd, notes, err
 }
 
@@ -183,7 +194,9 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 		jobs = append(jobs, state.JobKey{Namespace: a.Job.Namespace, ID: a.Job.ID})
 	}
 	out := c.applyResponse(jobs)
+	c.pruneValues(cmd)
 	for i := range out.Jobs {
+		out.Plan.Secrets = append(out.Plan.Secrets, notes[i].secrets...)
 		out.Jobs[i].Warnings = notes[i].warnings
 		out.Jobs[i].Pins = notes[i].pins
 	}
@@ -269,7 +282,9 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 		return nil, applyError(err)
 	}
 	out := &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}}
+	snap = withVariables(snap, cmd)
 	for i, view := range views {
+		out.Plan.Secrets = append(out.Plan.Secrets, notes[i].secrets...)
 		c.redactPlan(view)
 		notes[i].warnings = append(notes[i].warnings, c.planWarnings(snap, cmd.Jobs[i].Job)...)
 		out.Jobs = append(out.Jobs, api.JobPlanResponse{PlanView: *view, Warnings: notes[i].warnings,

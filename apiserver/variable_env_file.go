@@ -24,13 +24,13 @@ var envFileID = regexp.MustCompile(`^v-[a-z2-7]{10}$`)
 // read them anyway. For the same reason, it needs no permission for variables: the values could be in the job.
 func storeEnvFile(c *call, req *api.Variable) (*api.VariableMetadata, error) {
 	namespace := c.opts.namespace
-	path := deploy.EnvFilePrefix(c.id()) + "v-" + strings.ToLower(rand.Text()[:10])
+	path := newValuePath(c.id())
 	snap := c.s.b.State.Snapshot()
-	if err := errs.First(c.checkEnvFileAccess(snap, path), checkItems(path, req.Items)); err != nil {
+	if err := errs.First(c.checkEnvFileAccess(snap, namespace, c.id(), path), checkItems(path, req.Items)); err != nil {
 		return nil, err
 	}
 
-	kept, err := c.pruneEnvFiles(snap)
+	kept, err := c.pruneEnvFiles(snap, namespace, c.id())
 	if err != nil {
 		return nil, err
 	}
@@ -55,26 +55,26 @@ func storeEnvFile(c *call, req *api.Variable) (*api.VariableMetadata, error) {
 }
 
 // checkEnvFileAccess returns an error unless the caller may write the path, or may replace the job and is not denied.
-func (c *call) checkEnvFileAccess(snap *state.Snapshot, path string) error {
-	namespace := c.opts.namespace
+func (c *call) checkEnvFileAccess(snap *state.Snapshot, namespace, jobID, path string) error {
 	switch {
 	case c.grant.Variable(namespace, path, state.VariableWrite):
 		return state.CheckVariablePath(path)
 	case c.grant.DeniesVariable(namespace, path):
 		return c.checkAccessTo(namespace, path, state.VariableWrite)
 	}
-	return errs.First(state.CheckVariablePath(path), c.checkControl(snap, snap.Job(namespace, c.id())))
+	return errs.First(state.CheckVariablePath(path), c.checkControl(snap, snap.Job(namespace, jobID)))
 }
 
 // pruneEnvFiles deletes the job's env files that no version names, and returns those that its next version may use, the
 // current one first. One that is newer than the job is kept, because its version may be about to be registered.
-func (c *call) pruneEnvFiles(snap *state.Snapshot) (kept []*state.Variable, err error) {
-	job, prefix := snap.Job(c.opts.namespace, c.id()), deploy.EnvFilePrefix(c.id())
-	own, all := snap.JobVersions(c.opts.namespace, c.id()), images.StoredVersions(snap)
+func (c *call) pruneEnvFiles(snap *state.Snapshot, namespace, jobID string) (kept []*state.Variable, err error) {
+	job, prefix := snap.Job(namespace, jobID), deploy.EnvFilePrefix(jobID)
+	own, all := snap.JobVersions(namespace, jobID), images.StoredVersions(snap)
 
-	for v := range snap.Variables(c.opts.namespace, prefix) {
+	for v := range snap.Variables(namespace, prefix) {
 		generated := envFileID.MatchString(strings.TrimPrefix(v.Path, prefix))
-		names := func(j *state.Job) bool { return namesVariable(j, v.Path) }
+		reads := func(j *state.Job) bool { return namesVariable(j, v.Path) }
+		names := func(j *state.Job) bool { return reads(j) || slices.Contains(snap.Release(j).ValuePaths(), v.Path) }
 		switch {
 		case !generated || c.grant.DeniesVariable(v.Namespace, v.Path):
 		case job != nil && names(job):
@@ -82,7 +82,7 @@ func (c *call) pruneEnvFiles(snap *state.Snapshot) (kept []*state.Variable, err 
 		case job == nil || v.LastIndex() > job.JobModifyIndex || slices.ContainsFunc(own, names):
 			kept = append(kept, v)
 		case v.Version > 1 || v.Lock != nil: // a user has changed it
-		case slices.ContainsFunc(all, names): // job files get copied, and policies reach across namespaces
+		case slices.ContainsFunc(all, reads): // job files get copied, and policies reach across namespaces
 		default:
 			_, err := c.commit(state.DeleteVariable{
 				RequestID: rand.Text(), Namespace: v.Namespace, Path: v.Path, CheckIndex: new(v.LastIndex()),
@@ -119,7 +119,7 @@ func namedEnvFiles(snap *state.Snapshot, namespace string) map[string]bool {
 		if j.ParentID != "" {
 			continue
 		}
-		for _, text := range variableTexts(j) {
+		for _, text := range slices.Concat(variableTexts(j), snap.Release(j).ValuePaths()) {
 			for _, path := range storedEnvFile.FindAllString(text, -1) {
 				paths[path] = true
 			}

@@ -336,7 +336,7 @@ RevertedJob: Namespace ID UndoneFrom Removed Migrated Prepare KeepGroups
 Preparation: ID Namespace JobID JobVersion TaskGroup Index NodeID Replaces Status CreateIndex ModifyIndex
 PreparationStatus: Ready Error Failed Download
 PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat
-Release: Origin Commit Dirty Builds Extended Notes OptionalEnvFiles Project DefaultName Seeds Files
+Release: Origin Commit Dirty Builds Overrides Extended Notes Args Inputs Variables Project DefaultName Seeds Files
 Build: Digest Commit Dirty Project
 Project: Root Remote Subdir Path`
 

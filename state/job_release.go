@@ -29,13 +29,17 @@ type Release struct {
 	Commit string  `json:",omitempty"`
 	Dirty  bool    `json:",omitempty"` // the checkout had changes that were not committed
 	Builds []Build `json:",omitempty"`
+	// Overrides is the path of the cluster variable with the changes of `drover job env`. The leader sets it.
+	Overrides string `json:",omitempty"`
 
 	// The other fields describe a Compose project.
 	Extended bool     `json:",omitempty"` // it has x-drover
 	Notes    []string `json:",omitempty"` // IDs of the notes that an apply has printed
 
-	// OptionalEnvFiles has the IDs of the optional env files that existed. It is nil if that is unknown.
-	OptionalEnvFiles *[]string `json:",omitempty"`
+	Args   ProjectArgs `json:",omitzero"`
+	Inputs []Input     `json:",omitempty"` // set by the leader
+	// Variables is the path of the cluster variable with the values of the inputs that are variables.
+	Variables string `json:",omitempty"`
 
 	Project     Project           `json:",omitzero"`  // its directory
 	DefaultName bool              `json:",omitempty"` // the job is named after that directory

@@ -16,10 +16,9 @@ import (
 
 // The comments of a job file that hold its record below level 8.
 const (
-	buildComment    = "// drover build: "
-	projectComment  = "# Services that run as an earlier release converted them:"
-	optionalComment = "# IDs of the optional env files that existed:"
-	notesComment    = "# IDs of the notes that `drover apply` has printed:"
+	buildComment   = "// drover build: "
+	projectComment = "# Services that run as an earlier release converted them:"
+	notesComment   = "# IDs of the notes that `drover apply` has printed:"
 )
 
 var manifestHeader = sync.OnceValue(func() *regexp.Regexp {
@@ -107,40 +106,9 @@ func (r *Release) readComments(text string) {
 			}
 		} else if rest, found := strings.CutPrefix(line, notesComment); found {
 			r.Notes = strings.FieldsFunc(rest, isSeparator)
-		} else if rest, found := strings.CutPrefix(line, optionalComment); found {
-			r.OptionalEnvFiles = new(strings.FieldsFunc(rest, isSeparator))
 		}
 	}
 	r.Builds = slices.Concat(builds, r.Builds)
-}
-
-// InComments returns a job file with the record in its comments, which is all that a cluster below level 8 stores.
-func (r Release) InComments(text string) string {
-	var out strings.Builder
-	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
-		if !strings.HasPrefix(line, buildComment) {
-			out.WriteString(line)
-		}
-	}
-	add := func(comment string, words []string) {
-		if !strings.Contains(text, "\n"+comment) {
-			out.WriteString(strings.Join(append([]string{"\n" + comment}, words...), " ") + "\n")
-		}
-	}
-
-	if r.Origin == FromCompose { // a leader of that level refuses x-drover without it
-		add(projectComment, nil)
-	}
-	if r.OptionalEnvFiles != nil {
-		add(optionalComment, *r.OptionalEnvFiles)
-	}
-	if len(r.Notes) > 0 {
-		add(notesComment, r.Notes)
-	}
-	for _, b := range r.Builds {
-		out.WriteString(buildComment + string(marshal(b)) + "\n")
-	}
-	return out.String()
 }
 
 // fileBefore returns the HCL file of a version or else of the newest one before it, or nil. A version that a client has

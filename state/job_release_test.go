@@ -24,7 +24,7 @@ const projectFile = "# Converted from compose.yml by `drover apply`.\n" + `job "
 
 func projectRelease() Release {
 	return Release{
-		Origin: FromCompose, Notes: []string{"11111111", "22222222"}, OptionalEnvFiles: &[]string{"0a1b2c3d"},
+		Origin: FromCompose, Notes: []string{"11111111", "22222222"},
 		Builds: []Build{{Digest: "sha256:aaaaaaaaaaaa", Dirty: true, Project: Project{Path: "p"}}},
 	}
 }
@@ -58,19 +58,6 @@ func TestLevel8ReadsTheCommentsOnce(t *testing.T) {
 	h.wantRelease(projectRelease())
 	if h.rolled().JobModifyIndex != before.JobModifyIndex {
 		t.Error("the unchanged job was registered again")
-	}
-}
-
-func TestRecordInComments(t *testing.T) {
-	j, want := withImage(testJob("a", 1), builtImage), projectRelease()
-	for _, existed := range [][]string{{"0a1b2c3d"}, {}} {
-		want.OptionalEnvFiles = &existed
-		text := want.InComments(want.InComments(`job "a" {}`))
-
-		got := InferRelease(j, &Submission{Source: text, Format: FormatHCL}, Release{})
-		if diff := cmp.Diff(want, got); diff != "" || strings.Count(text, buildComment) != 1 {
-			t.Errorf("(-want +got):\n%s\nfrom:\n%s", diff, text)
-		}
 	}
 }
 

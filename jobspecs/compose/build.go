@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/api"
 )
 
 // Build describes how to build an image with docker, podman or buildah.
@@ -17,6 +19,7 @@ type Build struct {
 	Image      string   // its name in the job
 	Named      bool     // the file sets Image, so a registry may have it
 	Secret     string   // a secret variable that the builder's arguments would reveal, if any
+	Kept       string   // an argument or a secret whose value only the cluster has, if any
 	Context    string   // a directory or URL
 	Dockerfile string   // "" for the builder's default
 	Inline     string   // the text of the Dockerfile, if it has no file
@@ -53,6 +56,11 @@ func (c *converter) image(s *service) string {
 
 	if m := secretMarker.FindStringSubmatch(b.Context + b.Dockerfile + strings.Join(b.Flags, " ")); m != nil {
 		b.Secret = m[1]
+	}
+	if i := slices.IndexFunc(b.Env, api.HasReference); i >= 0 {
+		b.Kept, _, _ = strings.Cut(b.Env[i], "=")
+	} else if api.HasReference(b.Inline) {
+		b.Kept = "dockerfile_inline"
 	}
 	if !slices.ContainsFunc(c.builds, func(other Build) bool { return other.Image == b.Image }) {
 		c.builds = append(c.builds, b)
@@ -105,7 +113,8 @@ func (c *converter) buildValues(config *types.BuildConfig, b *Build) {
 		from := "src=" + secret.File
 		if name := secret.Environment; name != "" {
 			from = "env=" + name
-			b.Env = append(b.Env, name+"="+c.variables.reveal(c.project.Environment[name]))
+			value, _ := c.variables.using(c.project.Environment.Resolve)(name)
+			b.Env = append(b.Env, name+"="+c.variables.reveal(value))
 		}
 		b.Flags = append(b.Flags, "--secret", fmt.Sprintf("id=%s,%s", cmp.Or(use.Target, use.Source), from))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 )
 
@@ -48,6 +49,19 @@ type Input struct {
 	// unless the job forbids that.
 	Unguarded bool
 
+	// Kept has the inputs that the cluster keeps of the project. KeptEnvFiles lists those of EnvFiles that it was
+	// applied with, and so may be missing. KeptProfiles applies unless Profiles or COMPOSE_PROFILES is set, and KeptScale
+	// to the enabled services that Scale lacks.
+	Kept         []api.Input
+	KeptEnvFiles []string
+	KeptProfiles []string
+	KeptScale    map[string]int
+
+	// Tracking describes a file of the checkout. Without it, all are Tracked. With NoLocal, the others count as missing,
+	// and so do the secrets in Environ.
+	Tracking func(path string) Tracking
+	NoLocal  bool
+
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 
 	// Decrypt returns the plain text of an env file or a secret that SOPS has encrypted. Without it, no key fits.
@@ -76,27 +90,21 @@ type Result struct {
 	// Builds lists the images that the caller has to build. Only Input.Apply produces them.
 	Builds []Build
 
-	// Secrets holds the items of the cluster variables that the job reads, by path. Only Input.Apply produces them.
-	Secrets map[string]map[string]string
-	// Versioned is like Secrets, for the values that are part of the job's version. Its paths are placeholders, which
-	// the caller replaces in Job with those that the servers choose for env files.
-	Versioned map[string]map[string]string
+	// Values holds the items of the cluster variables that the job reads. Their paths are placeholders, as in
+	// api.ProjectValues. Inputs is for that too, and Kept names the inputs that were taken from Input.Kept. Only
+	// Input.Apply produces them.
+	Values map[string]map[string]string
+	Inputs []api.Input
+	Kept   []string
 
-	// Unset maps the variables that lack all or part of their value to the unset variable that is the cause. Incomplete
-	// does the same for the environment of each service.
-	Unset      map[string]string
-	Incomplete map[string]map[string]string
-	// Undecrypted lists the values of the encrypted env files that were read without a key.
-	Undecrypted []string
-	// OptionalEnvFiles lists the entries of env_file that are not required.
-	OptionalEnvFiles []OptionalEnvFile
+	// Profiles and Scale have the values that were used.
+	Profiles []string
+	Scale    map[string]int
 
 	// Mounts lists the mounts of the project's paths that need the caller's attention.
 	Mounts []Mount
 
-	knowsTraefik bool     // see converter
-	traefikGaps  []string // likewise
-	unsetLabels  []unsetLabel
+	knowsTraefik bool // see converter
 }
 
 // Fill is the initial content of a volume.
@@ -131,15 +139,14 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 
 // convert is like Convert for files that are decoded.
 func (in Input) convert(ctx context.Context) (*Result, error) {
-	v := newVariables(in.Apply)
+	v := in.newVariables()
 	p, err := in.load(ctx, v)
 	if err != nil {
 		return nil, err
 	}
 	c := &converter{
 		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
-		secrets: map[string]map[string]string{}, copies: map[string]pathCopy{},
-		versioned: map[string]map[string]string{}, withEncrypted: map[string]bool{},
+		values: map[string]map[string]string{}, copies: map[string]pathCopy{},
 
 		linkAliases: linkAliases(p.Services), publishers: publishers(p.Services), hostOwners: map[string]string{},
 	}
@@ -152,7 +159,6 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 	c.refuseEncryptedNames()
 	for _, name := range names {
 		c.files[name] = c.embeddedFiles(p.Services[name])
-		c.withEncrypted[name] = c.insertsEncrypted(p.Services[name])
 	}
 	c.findLinks(names)
 	c.findGuards()
@@ -167,19 +173,20 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 	c.noteProject()
 	c.noteVisible(top)
 	job := top.Bytes()
-	undecrypted := c.noteUndecrypted(job)
+	c.noteUndecrypted(job)
+	inputs, kept := c.inputs(job)
 	if err := c.refusal(); err != nil {
 		return nil, err
 	}
 
 	r := &Result{
-		Name: p.Name, Job: job, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Secrets: c.secrets,
-		Builds: c.builds, Unset: v.gaps.variables(), Incomplete: v.gaps.inServices,
-		Versioned: c.versioned, Mounts: c.reported, knowsTraefik: c.knowsTraefik, traefikGaps: c.traefikGaps,
-		unsetLabels: c.unsetLabels(), OptionalEnvFiles: c.optionalEnvFiles(), Undecrypted: undecrypted,
-		Extended: c.isRelease(), DefaultName: !v.isNamed,
+		Name: p.Name, Job: job, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Values: c.values,
+		Builds: c.builds, Mounts: c.reported, knowsTraefik: c.knowsTraefik, Extended: c.isRelease(),
+		DefaultName: !v.isNamed, Profiles: p.Profiles, Scale: in.scales(p),
 	}
-	if !in.Apply {
+	if in.Apply {
+		r.Inputs, r.Kept = inputs, kept
+	} else {
 		r.Vars = v.secrets
 	}
 	for _, n := range c.notes.List() {
@@ -214,15 +221,12 @@ type converter struct {
 	stored    []boundPath // see findStoredPaths
 	fills     []Fill
 	builds    []Build
-	secrets   map[string]map[string]string // see Result
-	versioned map[string]map[string]string // likewise
+	values    map[string]map[string]string // see Result
 	reported  []Mount
 	notes     hclgen.Notes
 	refusals  hclgen.Notes
 	copies    map[string]pathCopy // the results of copyOf, by path
 	prereqs   *hclgen.Prerequisites
-
-	withEncrypted map[string]bool // see insertsEncrypted
 
 	linkAliases map[string][]string // by service
 	publishers  map[string][]string // services, by the port that they publish
@@ -231,8 +235,7 @@ type converter struct {
 	pools map[string]poolSettings // by the name of the volume
 
 	guards       []guard
-	knowsTraefik bool     // the project has a Traefik service, and its configuration was read
-	traefikGaps  []string // see gapsInTraefik
+	knowsTraefik bool // the project has a Traefik service, and its configuration was read
 }
 
 // note adds a note. Identical notes for several keys are merged.

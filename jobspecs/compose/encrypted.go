@@ -28,19 +28,15 @@ func (v *variables) decrypted(file Source) ([]byte, error) {
 	return v.decrypt(file.Name, file.Text)
 }
 
-// undecryptedFile is an encrypted env file that is read like a plain one.
-type undecryptedFile struct {
-	cause  error
-	values []string
-}
+// isDotenv reports whether an encrypted env file has the only format that can be read without a key.
+func isDotenv(text []byte) bool { return !sops.IsYAML(text) && !bytes.HasPrefix(text, []byte("{")) }
 
 // readEncryptedEnv returns the values of an encrypted env file, or nil if the file is to be read like a plain one.
 // References are resolved by lookup, and then in earlier.
 func (v *variables) readEncryptedEnv(file Source, format string, earlier types.Mapping, lookup dotenv.LookupFn) (
 	types.Mapping, error,
 ) {
-	values := sops.EnvCiphertexts(file.Text)
-	if len(values) == 0 {
+	if len(sops.EnvCiphertexts(file.Text)) == 0 {
 		return nil, nil
 	}
 
@@ -49,12 +45,11 @@ func (v *variables) readEncryptedEnv(file Source, format string, earlier types.M
 		return own, nil
 	}
 
-	// The project may not need the file, as under `sops exec-env`. Only the dotenv format can be read without a key.
-	isDotenv := !sops.IsYAML(file.Text) && !bytes.HasPrefix(file.Text, []byte("{"))
-	if v.unattended || !isDotenv || !(v.decrypt == nil || sops.LacksKey(err) || v.isOverridden(file)) {
+	// The project may not need the file, as under `sops exec-env`.
+	if v.unattended || !isDotenv(file.Text) || !(v.decrypt == nil || sops.LacksKey(err) || v.isOverridden(file)) {
 		return nil, err
 	}
-	v.undecrypted[file.Name] = undecryptedFile{cause: err, values: values}
+	v.undecrypted[file.Name] = err
 	return nil, nil
 }
 
@@ -82,16 +77,9 @@ func (v *variables) decryptEnv(file Source, format string, earlier types.Mapping
 	}
 
 	plain, own := Source{Name: file.Name, Text: text}, types.Mapping{}
-	withEarlier := func(name string) (string, bool) {
-		_, replaced := own[name]
-		if value, found := lookup(name); found || replaced {
-			return value, found
-		}
-		return earlier.Resolve(name)
-	}
 
 	// The name of an unset variable could be a part of a password, so the error omits it.
-	err = plain.readEnv(format, own, withEarlier)
+	err = plain.readEnv(format, own, withEarlier(lookup, own, earlier))
 	if unset := plain.unsetReferences(format, earlier, lookup); err != nil || len(unset) > 0 {
 		return nil, fmt.Errorf("%s: a decrypted value is invalid, or has a $NAME that is not set; close all quotes, "+
 			"and put a value that contains $ in single quotes", file.Name)
@@ -160,23 +148,6 @@ func (c *converter) setsName() bool {
 	})
 }
 
-// insertsEncrypted reports whether the Compose files insert an encrypted value into a service.
-func (c *converter) insertsEncrypted(s types.ServiceConfig) bool {
-	texts := slices.Concat(s.Entrypoint, s.Command)
-	if s.HealthCheck != nil {
-		texts = append(texts, s.HealthCheck.Test...)
-	}
-	for name, value := range s.Environment {
-		if value != nil && !c.variables.fromFile[[2]string{s.Name, name}] {
-			texts = append(texts, *value)
-		}
-	}
-	for _, f := range c.files[s.Name] {
-		texts = append(texts, f.texts...)
-	}
-	return slices.ContainsFunc(texts, c.variables.hasEncrypted)
-}
-
 // dropUnusedValues forgets the encrypted values that the project does not use, so that they become no input variables.
 func (c *converter) dropUnusedValues() {
 	used := slices.Collect(maps.Values(c.variables.inserted))
@@ -216,22 +187,19 @@ func (c *converter) isDecrypted(name string, o types.FileObjectConfig) bool {
 	return requested
 }
 
-// noteUndecrypted reports the env files that were read without a key, and returns their encrypted values.
-func (c *converter) noteUndecrypted(job []byte) (values []string) {
+// noteUndecrypted reports the env files that were read without a key.
+func (c *converter) noteUndecrypted(job []byte) {
 	for _, name := range sorted(c.variables.undecrypted) {
-		file := c.variables.undecrypted[name]
-		c.note(c.envFileName(types.EnvFile{Path: name}), "is not decrypted, so a service that uses its values gets "+
-			"ciphertext: "+strings.TrimPrefix(file.cause.Error(), name+": "))
-		values = append(values, file.values...)
+		c.note(c.variables.nameOf(name), "is not decrypted, so a service that uses its values gets ciphertext: "+
+			strings.TrimPrefix(c.variables.undecrypted[name].Error(), name+": "))
 	}
 
 	const problem, advice = "a value stays encrypted with SOPS", "to have it decrypted, move it to an env file"
 	switch {
-	case len(values) > 0 || !sops.IsEncrypted(job):
+	case len(c.variables.undecrypted) > 0 || !sops.IsEncrypted(job):
 	case c.variables.unattended: // as from extends or label_file, which the library reads
 		c.refuse("services", problem, advice)
 	default:
 		c.note("services", problem+"; "+advice)
 	}
-	return values
 }

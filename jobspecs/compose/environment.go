@@ -1,148 +1,106 @@
 package compose
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/jobspecs/sops"
+	"github.com/drover-io/drover/state"
 )
 
-// gaps records the values that lack a part because a variable is not set. The values of its maps name that variable.
-type gaps struct {
-	unset       map[string]string            // by the same name
-	inVariables map[string]string            // by the name in .env
-	inTexts     map[string]string            // by the result of an interpolation
-	inServices  map[string]map[string]string // by service, and by the name in its environment
+// readEnvValues returns the values that an env file sets. References are resolved by lookup, and then in earlier.
+// isKept is set if the cluster has the values of an encrypted file, so that it needs no key.
+func (v *variables) readEnvValues(file Source, format string, earlier types.Mapping, lookup dotenv.LookupFn,
+	isKept bool,
+) (own types.Mapping, isDecrypted bool, err error) {
+	own, err = v.readEncryptedEnv(file, format, earlier, lookup)
+	lacksKey := sops.LacksKey(err) || v.undecrypted[file.Name] != nil
+	switch {
+	case isKept && lacksKey:
+		delete(v.undecrypted, file.Name)
+		if err != nil && !isDotenv(file.Text) {
+			return nil, false, nil
+		}
+	case err != nil, own != nil:
+		return own, true, err
+	}
+
+	if v.unattended {
+		v.require(file.Name, file.unsetReferences(format, earlier, lookup)...)
+	}
+	own = types.Mapping{}
+	return own, false, file.readEnv(format, own, withEarlier(lookup, own, earlier))
 }
 
-func newGaps() gaps {
-	return gaps{map[string]string{}, map[string]string{}, map[string]string{}, map[string]map[string]string{}}
+// withEarlier returns a lookup that ends with the values of earlier files, unless the file's own have replaced them.
+func withEarlier(lookup dotenv.LookupFn, own, earlier types.Mapping) dotenv.LookupFn {
+	return func(name string) (string, bool) {
+		_, replaced := own[name]
+		if value, found := lookup(name); found || replaced {
+			return value, found
+		}
+		return earlier.Resolve(name)
+	}
 }
 
-func (g gaps) variables() map[string]string {
-	all := maps.Clone(g.unset)
-	maps.Copy(all, g.inVariables)
-	return all
-}
-
-const gapStart, gapEnd = "\ue002", "\ue003"
-
-// gapMarker matches the place of an unset variable.
-var gapMarker = regexp.MustCompile(gapStart + `([^` + gapEnd + `]*)` + gapEnd)
-
-// readEnvFiles returns the values of env files on top of start, and for those with a gap, the unset variable.
-func (v *variables) readEnvFiles(files []types.EnvFile, start types.Mapping, lookup dotenv.LookupFn) (
-	env types.Mapping, unset map[string]string, err error,
+// readServiceEnv returns the values of one entry of env_file, or the kept ones if the checkout lacks them.
+func (v *variables) readServiceEnv(f types.EnvFile, earlier types.Mapping, lookup dotenv.LookupFn) (
+	types.Mapping, error,
 ) {
-	// A second reading marks the gaps. It follows the first one, which a required variable fails.
-	env, marked := types.Mapping{}, types.Mapping{}
-	maps.Copy(env, start)
-	maps.Copy(marked, start)
-	marking := func(name string) (string, bool) {
-		value, found := lookup(name)
-		if gap := v.gaps.inVariables[name]; found && gap != "" {
-			return value + gapStart + gap + gapEnd, true
+	if v.lacks(f.Path) {
+		if kept, found := v.keptFile(state.InputEnvFile, f.Path); found {
+			return kept.Items, nil
 		}
-		if _, earlier := marked[name]; !found && !earlier {
-			return gapStart + name + gapEnd, true
-		}
-		return value, found
-	}
-
-	for _, f := range files {
-		text, err := os.ReadFile(f.Path)
-		switch {
-		case os.IsNotExist(err) && !bool(f.Required):
-			continue
-		case os.IsNotExist(err):
-			return nil, nil, fmt.Errorf("env file %s not found: %w", f.Path, err)
-		case err != nil:
-			return nil, nil, err
-		}
-
-		source := Source{Name: f.Path, Text: text}
-		own, err := v.readEncryptedEnv(source, f.Format, env, lookup)
-		if err != nil {
-			return nil, nil, err
-		}
-		if own != nil {
-			maps.Copy(env, own)
-			maps.Copy(marked, own)
-			continue
-		}
-
-		if v.unattended {
-			v.require(f.Path, source.unsetReferences(f.Format, env, lookup)...)
-		}
-		if err := source.readEnv(f.Format, env, lookup); err != nil {
-			return nil, nil, err
-		}
-		if err := source.readEnv(f.Format, marked, marking); err != nil {
-			return nil, nil, err
+		if !f.Required {
+			v.addAbsent(state.InputEnvFile, v.nameOf(f.Path), false)
+			return nil, nil
 		}
 	}
 
-	unset = map[string]string{}
-	for name, value := range marked {
-		// A value differs in more than the marks if a default has filled the gap.
-		if m := gapMarker.FindStringSubmatch(value); m != nil && gapMarker.ReplaceAllString(value, "") == env[name] {
-			unset[name] = m[1]
-		}
+	text, err := readEnvFile(f.Path)
+	if err != nil {
+		return nil, err
+	} else if v.lacks(f.Path) {
+		return nil, fmt.Errorf("the cluster has no copy of the env file %s; omit --no-local to apply yours", f.Path)
 	}
-	return env, unset, nil
+
+	file := Source{Name: f.Path, Text: text}
+	isKept := v.isUnchanged(state.InputEnvFile, file)
+	own, isDecrypted, err := v.readEnvValues(file, f.Format, earlier, v.withKept(lookup, file, f.Format, earlier), isKept)
+	switch {
+	case err != nil:
+		return nil, err
+	case isKept && !isDecrypted:
+		kept, _ := v.keptFile(state.InputEnvFile, f.Path)
+		return kept.Items, nil
+	case !isDecrypted:
+		text = nil
+	}
+
+	v.addFile(state.InputEnvFile, f.Path, text, own)
+	return own, nil
 }
 
-// OptionalEnvFile is an env file that a service reads if it exists.
-type OptionalEnvFile struct {
-	Service string
-	Name    string // the same in every checkout
-	Missing bool
-}
+// withKept returns a lookup that ends with the kept variables, except for the names that env files set themselves.
+func (v *variables) withKept(lookup dotenv.LookupFn, file Source, format string, earlier types.Mapping) dotenv.LookupFn {
+	own := types.Mapping{}
+	_ = file.readEnv(format, own, func(string) (string, bool) { return "x", true }) // the caller's reading reports it
 
-func (c *converter) optionalEnvFiles() (all []OptionalEnvFile) {
-	for _, name := range sorted(c.project.Services) {
-		for _, f := range c.project.Services[name].EnvFiles {
-			if !f.Required {
-				all = append(all, OptionalEnvFile{Service: name, Name: c.envFileName(f), Missing: isMissing(f)})
-			}
+	return func(name string) (string, bool) {
+		if value, found := lookup(name); found {
+			return value, true
 		}
-	}
-	return all
-}
 
-func isMissing(f types.EnvFile) bool {
-	_, err := os.Stat(f.Path)
-	return os.IsNotExist(err)
-}
-
-// envFileName returns the path of an env file in the project, or the base name of another.
-func (c *converter) envFileName(f types.EnvFile) string {
-	if rel, err := filepath.Rel(c.project.WorkingDir, f.Path); err == nil && filepath.IsLocal(rel) {
-		return filepath.ToSlash(rel)
-	}
-	return filepath.Base(f.Path)
-}
-
-// readProjectEnv reads .env, or the files that replace it.
-func (v *variables) readProjectEnv(environ types.Mapping, paths []string) (types.Mapping, error) {
-	var files []types.EnvFile
-	for _, path := range paths {
-		files = append(files, types.EnvFile{Path: path, Required: true})
-	}
-
-	env, unset, err := v.readEnvFiles(files, nil, environ.Resolve)
-	for name, cause := range unset {
-		if _, overridden := environ[name]; !overridden {
-			v.gaps.inVariables[name] = cause
+		_, isEarlier := earlier[name]
+		if _, isOwn := own[name]; isOwn || isEarlier {
+			return v.keptFromShell(name)
 		}
+		return v.use(name, "", false)
 	}
-	return env, err
 }
 
 // resolveEnvironment completes the environments of the services from the project's and from their env_file entries.
@@ -161,17 +119,24 @@ func (v *variables) resolveEnvironment(p *types.Project) error {
 
 // serviceEnvironment returns the environment of a service, and records where its values come from.
 func (v *variables) serviceEnvironment(s types.ServiceConfig, project types.Mapping) (types.MappingWithEquals, error) {
-	own := maps.Clone(s.Environment).Resolve(project.Resolve)
+	passable := v.passedVariables(s, project)
+	own := maps.Clone(s.Environment).Resolve(passable.Resolve)
+
 	lookup := func(name string) (string, bool) {
-		value, found := project[name]
-		if !found && own[name] != nil {
+		if value, found := project[name]; found {
+			return v.use(name, value, true)
+		} else if own[name] != nil {
 			return *own[name], true
 		}
-		return value, found
+		return "", false
 	}
-	all, unset, err := v.readEnvFiles(s.EnvFiles, own.ToMapping(), lookup)
-	if err != nil {
-		return nil, err
+	all := own.ToMapping()
+	for _, f := range s.EnvFiles {
+		values, err := v.readServiceEnv(f, all, lookup)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(all, values)
 	}
 
 	env := all.ToMappingWithEquals().OverrideBy(own)
@@ -182,41 +147,49 @@ func (v *variables) serviceEnvironment(s types.ServiceConfig, project types.Mapp
 			continue
 		}
 
-		passed := written == nil || *written == project[name]
+		passed := written == nil || *written == passable[name]
 		v.imported[key] = passed || v.isInsertedPassword(name, *written)
-		if passed && project[name] != "" {
-			v.inserted[name] = v.hide(name, project[name])
+		if passed && passable[name] != "" {
+			v.inserted[name] = v.hide(name, passable[name])
 		}
 
 		if value == nil {
 			v.require("", name)
 		}
 		v.private[key] = value != nil && v.hasStored(name, *value, passed)
+	}
+	return env, nil
+}
 
-		delete(unset, name)
-		if cause := v.gapIn(name, value, passed); cause != "" {
-			unset[name] = cause
+// passedVariables returns the project's variables that the key environment of a service passes on under their names.
+func (v *variables) passedVariables(s types.ServiceConfig, project types.Mapping) types.Mapping {
+	passed := types.Mapping{}
+	for name, written := range s.Environment {
+		// The library has replaced a bare name with its value, if the checkout has one.
+		value, found := project[name]
+		isKept := !found && v.usedKept[inputKey{state.InputVariable, name}]
+		if written != nil && !isKept && (!found || *written != value) {
+			continue
+		}
+
+		used, found := v.use(name, value, found)
+		if written != nil && !isKept {
+			used = value
+		}
+		if written == nil || *written == used {
+			v.useOf(name).passed = true
+		}
+		if found {
+			passed[name] = used
 		}
 	}
-	v.gaps.inServices[s.Name] = unset
-	return env, nil
+	return passed
 }
 
 // isInsertedPassword reports whether a password is from a variable of another name, as in POSTGRES_PASSWORD: ${PG}.
 func (v *variables) isInsertedPassword(name, value string) bool {
 	return !secretMarker.MatchString(value) && hasPassword(name, value) &&
 		(v.expanded[value] || v.expanded[name+"="+value])
-}
-
-// gapIn returns the unset variable that an entry of the key environment depends on, or "".
-func (v *variables) gapIn(name string, value *string, passed bool) string {
-	switch {
-	case value == nil:
-		return name
-	case passed && v.gaps.inVariables[name] != "":
-		return v.gaps.inVariables[name]
-	}
-	return cmp.Or(v.gaps.inTexts[name+"="+*value], v.gaps.inTexts[*value])
 }
 
 func isPlaceholder(text string) bool { return text != "" && secretMarker.FindString(text) == text }
@@ -227,11 +200,8 @@ func (c *converter) noteVisible(top *body) {
 		return
 	}
 
-	stored, variables := map[string]bool{}, maps.Clone(c.secrets)
-	if c.isRelease() {
-		maps.Copy(variables, c.versioned)
-	}
-	for _, items := range variables {
+	stored := map[string]bool{}
+	for _, items := range c.values {
 		for _, value := range items {
 			stored[value] = true
 		}

@@ -95,11 +95,17 @@ func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig
 	}
 	perms := f.perms
 	decrypts := kind == "secrets" && c.isDecrypted(r.Source, o)
+
+	var value string
+	if isStored := kind == "secrets" && c.in.Apply; o.Environment != "" && !isStored {
+		value, _ = c.variables.using(c.project.Environment.Resolve)(o.Environment)
+	}
+
 	switch {
 	case decrypts, kind == "secrets" && c.in.Apply:
 		f.data = c.storeSecret(service, r.Source, o, decrypts)
-	case o.Environment != "" && c.project.Environment[o.Environment] != "":
-		f.texts = []string{c.variables.mark(o.Environment, c.project.Environment[o.Environment])}
+	case value != "":
+		f.texts = []string{c.variables.mark(o.Environment, value)}
 	case o.Content != "":
 		f.texts = []string{o.Content}
 	case o.File != "" && c.read(o.File, &f):

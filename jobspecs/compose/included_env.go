@@ -97,6 +97,11 @@ func (e *includedEnv) prepareEntry(entry *yaml.Node, dir string, env types.Mappi
 		if err != nil {
 			return false, err
 		}
+		for variable := range own {
+			if _, known := e.variables.sources[variable]; !known {
+				e.variables.sources[variable] = source{file: name}
+			}
+		}
 
 		// The library skips the byte order mark of UTF-8 itself.
 		if !bytes.Equal(plain, bytes.TrimPrefix(text, []byte("\ufeff"))) {

@@ -93,16 +93,19 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 
 // isNamed reports whether the environment or a file gives the project its name.
 func (in Input) isNamed(env types.Mapping) bool {
-	return env["COMPOSE_PROJECT_NAME"] != "" || slices.ContainsFunc(in.Files, Source.hasName)
+	return env["COMPOSE_PROJECT_NAME"] != "" || slices.ContainsFunc(in.Files, func(f Source) bool {
+		return f.name() != ""
+	})
 }
 
-// hasName reports whether a document of a file has the key name.
-func (s Source) hasName() bool {
+// name returns the last value of the key name in the documents of a file, or "".
+func (s Source) name() (name string) {
 	for documents := yaml.NewDecoder(bytes.NewReader(s.Text)); ; {
 		var doc struct{ Name string }
-		if err := documents.Decode(&doc); err != nil || doc.Name != "" { // loading reports an error
-			return err == nil
+		if err := documents.Decode(&doc); err != nil { // loading reports an error
+			return name
 		}
+		name = cmp.Or(doc.Name, name)
 	}
 }
 
@@ -116,43 +119,36 @@ func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.O
 	return loader.LoadWithContext(ctx, d, o...)
 }
 
-// environment returns the values for interpolation. The process environment takes precedence over .env or the given env
-// files.
-func (in Input) environment(v *variables) (types.Mapping, error) {
-	v.decrypt, v.unattended = in.Decrypt, in.SetCommand != ""
-	v.environ = types.NewMapping(in.Environ)
-	env := v.environ.Clone()
-	fromFiles, err := v.readProjectEnv(env, in.envFiles())
-	if err != nil {
-		return nil, err
-	}
-	if err := v.checkSettings(env.Clone().Merge(fromFiles)); err != nil {
-		return nil, err
+// settings returns the variables that select and name a project. They are needed before its kept inputs are known, so
+// missing env files are skipped.
+func (in Input) settings() (types.Mapping, error) {
+	in.KeptEnvFiles = in.EnvFiles
+	return in.environment(in.newVariables())
+}
+
+// ProjectName returns the name that Convert would give a project, if that succeeds.
+func (in Input) ProjectName() string {
+	env, err := in.settings()
+	if err != nil { // the env files may need a kept variable
+		env = types.NewMapping(in.Environ)
 	}
 
-	v.findStored(env, fromFiles)
-	if !in.Apply {
-		return env.Merge(fromFiles), nil
-	}
-
-	// Read the files again, so that values that are built from a password contain its placeholder.
-	all := env.Clone().Merge(fromFiles)
-	for _, name := range sorted(all) {
-		if hasPassword(name, all[name]) {
-			env[name] = v.hide(name, all[name])
+	dir, _ := filepath.Abs(in.Dir) // Convert reports the error
+	name := filepath.Base(dir)
+	for _, f := range in.Files {
+		_ = f.decode() // likewise
+		if written, _ := template.SubstituteWithOptions(f.name(), env.Resolve, template.WithoutLogging); written != "" {
+			name = written
 		}
 	}
-	if fromFiles, err = v.readProjectEnv(env, in.envFiles()); err != nil {
-		return nil, err
-	}
-	return env.Merge(fromFiles), nil
+	return cmp.Or(env["COMPOSE_PROJECT_NAME"], loader.NormalizeProjectName(name))
 }
 
 // ListedFiles returns the files that the variable COMPOSE_FILE names for the directory in.Dir, or nil if it is not set.
-func (in Input) ListedFiles() ([]string, error) {
-	env, err := in.environment(newVariables(in.Apply))
-	if err != nil || env["COMPOSE_FILE"] == "" {
-		return nil, err
+func (in Input) ListedFiles() []string {
+	env, _ := in.settings() // Convert reports the error, unless a kept variable resolves it
+	if env["COMPOSE_FILE"] == "" {
+		return nil
 	}
 
 	files := strings.Split(env["COMPOSE_FILE"], cmp.Or(env["COMPOSE_PATH_SEPARATOR"], string(os.PathListSeparator)))
@@ -161,23 +157,18 @@ func (in Input) ListedFiles() ([]string, error) {
 			files[i] = filepath.Join(in.Dir, name)
 		}
 	}
-	return files, nil
-}
-
-// envFiles returns the files with the values for interpolation.
-func (in Input) envFiles() []string {
-	defaultFile := filepath.Join(in.Dir, ".env")
-	if info, err := os.Stat(defaultFile); len(in.EnvFiles) == 0 && err == nil && info.Mode().IsRegular() {
-		return []string{defaultFile}
-	}
-	return in.EnvFiles
+	return files
 }
 
 func (in Input) profiles(env types.Mapping) []string {
-	if len(in.Profiles) > 0 {
-		return in.Profiles
+	listed, isSet := env["COMPOSE_PROFILES"]
+	switch {
+	case len(in.Profiles) > 0:
+		return slices.DeleteFunc(slices.Clone(in.Profiles), func(name string) bool { return name == "" })
+	case !isSet:
+		return in.KeptProfiles
 	}
-	return strings.FieldsFunc(env["COMPOSE_PROFILES"], func(r rune) bool { return r == ',' || r == ' ' })
+	return strings.FieldsFunc(listed, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
 // order returns the enabled services in file order, which the library does not preserve.

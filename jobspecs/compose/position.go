@@ -26,7 +26,8 @@ const maxSearches = 200
 
 // position returns the file and line that last set a key, such as "web.ports", or the closest key above it.
 func (in Input) position(key string) string {
-	env, _ := in.environment(newVariables(false)) // loading reports the error
+	in.Apply = false                            // the values need no placeholders
+	env, _ := in.environment(in.newVariables()) // loading reports the error
 	f := &finder{env: env, standalone: in.standalone(), documents: map[string][]*yaml.Node{}}
 	for _, file := range in.Files {
 		f.documents[file.Name] = documentsIn(file.Text)

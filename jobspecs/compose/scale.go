@@ -2,12 +2,26 @@ package compose
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// scaleServices applies Input.Scale.
+// scales returns Input.Scale with the kept entries that still apply.
+func (in Input) scales(p *types.Project) map[string]int {
+	all := map[string]int{}
+	for name, n := range in.KeptScale {
+		if _, enabled := p.Services[name]; enabled {
+			all[name] = n
+		}
+	}
+	maps.Copy(all, in.Scale)
+	return all
+}
+
+// scaleServices applies them.
 func (in Input) scaleServices(p *types.Project) error {
+	in.Scale = in.scales(p)
 	for _, name := range sorted(in.Scale) {
 		s, enabled := p.Services[name]
 		disabled, exists := p.DisabledServices[name]

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/internal/hclgen"
+	"github.com/drover-io/drover/jobspecs/sops"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/varref"
 )
@@ -30,46 +31,42 @@ func readItem(path, item string) string {
 	return fmt.Sprintf(" (nomadVar %q).%s ", path, item)
 }
 
-// storeFile stores a file's content in a variable, and returns the template that renders it.
-func (c *converter) storeFile(at, path, content string) string {
+// fileItems returns the one item of a variable that holds a file.
+func fileItems(content string) map[string]string {
 	item, value := varref.EncodeItem(contentItem, []byte(content))
-	return "{{" + readItem(path, c.store(at, path, item, value)) + "}}"
+	return map[string]string{item: value}
+}
+
+// storeFile stores the fileItems of a file in a variable, and returns the template that renders it.
+func (c *converter) storeFile(at, path string, items map[string]string) (template string) {
+	for item, value := range items {
+		template = "{{" + readItem(path, c.store(at, path, item, value)) + "}}"
+	}
+	return template
 }
 
 // storeSecret stores an entry of the top-level key secrets, and returns the template that renders it.
 func (c *converter) storeSecret(service, name string, o types.FileObjectConfig, decrypts bool) string {
 	at := "secrets." + name
-	store := func(content string, encrypted bool) string {
-		return c.storeFile(at, c.secretPath(encrypted, "secrets", name), content)
-	}
+	variable := c.versionedPath("secret", name)
 
 	switch {
 	case !c.in.Apply: // the file is encrypted, so the job file cannot read it
-		path := c.variablePath("secrets", name)
+		path := "compose/" + c.project.Name + "/secrets/" + name
 		c.note(at, "is encrypted: its services wait until the variable "+path+" exists", "sops decrypt "+
 			wording.ShellQuote(relative(".", o.File))+" | "+wording.Command("var put", "", path)+" "+contentItem+"=-")
 		return "{{" + readItem(path, contentItem) + "}}"
 	case o.File != "":
-		content, err := readSecret(o.File)
-		if err != nil {
-			c.refuse(at, err.Error(), "name a file that you can read")
-		}
-
-		if decrypts {
-			if content, err = c.variables.decrypted(Source{Name: o.File, Text: content}); err != nil {
-				c.refuse(at, err.Error(), "the secret cannot be stored")
-			}
-		}
-		return store(string(content), decrypts)
+		return c.storeFile(at, variable, c.secretContent(at, o.File, decrypts))
 	case o.Environment != "":
 		value, found := c.project.Environment[o.Environment]
 		if o.Content != "" { // an included project has its own environment
 			value, found = o.Content, true
 		}
-		if !found {
+		if value, found = c.variables.use(o.Environment, value, found); !found {
 			c.refuse(at, "the variable "+o.Environment+" is not set", c.in.setAdvice(o.Environment))
 		}
-		return store(c.variables.reveal(value), c.variables.hasEncrypted(value))
+		return c.storeFile(at, variable, fileItems(c.variables.reveal(value)))
 	}
 
 	// Projects share an external secret.
@@ -77,6 +74,39 @@ func (c *converter) storeSecret(service, name string, o types.FileObjectConfig, 
 	c.note(at, "is external: its services wait until the variable "+path+" exists",
 		wording.Command("var put", "", path)+" "+contentItem+"=@FILE")
 	return "{{" + readItem(path, contentItem) + "}}"
+}
+
+// secretContent returns the fileItems of a secret's file, or the kept ones if the checkout lacks the file or its key.
+func (c *converter) secretContent(at, file string, decrypts bool) map[string]string {
+	v := c.variables
+	if v.lacks(file) {
+		if kept, found := v.keptFile(state.InputSecret, file); found {
+			return kept.Items
+		}
+	}
+
+	content, err := readSecret(file)
+	if err != nil {
+		c.refuse(at, err.Error(), "name a file that you can read")
+	} else if v.lacks(file) {
+		c.refuse(at, "the cluster has no copy of its file", "omit --no-local to apply yours")
+	}
+
+	var ciphertext []byte
+	if decrypts {
+		ciphertext = content
+		saved := Source{Name: file, Text: content}
+		if content, err = v.decrypted(saved); sops.LacksKey(err) && v.isUnchanged(state.InputSecret, saved) {
+			kept, _ := v.keptFile(state.InputSecret, file)
+			return kept.Items
+		} else if err != nil {
+			c.refuse(at, err.Error(), "the secret cannot be stored")
+		}
+	}
+
+	items := fileItems(string(content))
+	v.addFile(state.InputSecret, file, ciphertext, items)
+	return items
 }
 
 func readSecret(name string) ([]byte, error) {
@@ -153,13 +183,22 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 			one.dest = path.Join(f.dest, relative(filepath.Join(c.in.JobDir, f.path), source))
 			if c.isSecretFile(source) || f.isStoredKey(f.texts[i]) {
 				variable := c.versionedPath("file", one.path)
-				one.data, one.texts = c.storeFile(s.Name+"."+f.key, variable, f.texts[i]), nil
+				one.data, one.texts = c.storeFile(s.Name+"."+f.key, variable, fileItems(f.texts[i])), nil
+				c.addMountedSecret(source, f.texts[i])
 			} else if isChangedByHCL(f.texts[i]) {
 				encoded := base64.StdEncoding.EncodeToString([]byte(f.texts[i]))
 				one.data, one.texts = fmt.Sprintf("{{ base64Decode %q }}", encoded), nil
 			}
 			one.template(task)
 		}
+	}
+}
+
+// addMountedSecret records a mounted file as an input, unless a secret of the project has done so.
+func (c *converter) addMountedSecret(file, text string) {
+	key := inputKey{state.InputSecret, c.variables.nameOf(file)}
+	if c.variables.given[key] == nil && !c.variables.usedKept[key] && !sops.IsEncrypted([]byte(text)) {
+		c.variables.addFile(key.kind, file, nil, fileItems(text))
 	}
 }
 

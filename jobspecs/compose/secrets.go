@@ -15,8 +15,7 @@ import (
 )
 
 // With Input.Apply, the job reads its secrets from cluster variables. Each service has its own, because a task can read
-// all items of a variable. The values of env files and the mounted files are in variables that never change, so that
-// other values make another version of the job. So are values that were encrypted, and in a release, all others.
+// all items of a variable. They never change, so other values make another version of the job.
 
 // The labels of a task's secret blocks.
 const (
@@ -30,43 +29,23 @@ const envFileMark = "0"
 // minCopiedSecret is the length from which a secret is searched for in other values.
 const minCopiedSecret = 4
 
-// variablePath returns the path of a variable of the project.
-func (c *converter) variablePath(parts ...string) string {
-	return "compose/" + c.project.Name + "/" + strings.Join(parts, "/")
-}
-
-// versionedPath returns the placeholder for the path of a variable in Result.Versioned.
+// versionedPath returns the placeholder for the path of a variable in Result.Values.
 func (c *converter) versionedPath(kind, name string) string {
 	return fmt.Sprintf("%snew-%.4x", deploy.EnvFilePrefix(c.project.Name), sha256.Sum256([]byte(kind+" "+name)))
 }
 
-// secretPath is like variablePath for a secret that a service reads. In a release it is versioned, because the old
-// version must not get new values, and so is an encrypted one, which a revert restores.
-func (c *converter) secretPath(encrypted bool, parts ...string) string {
-	if c.isRelease() || encrypted {
-		return c.versionedPath(secretLabel, c.variablePath(parts...))
-	}
-	return c.variablePath(parts...)
-}
-
 // passwordPath returns the path of the variable with the passwords that the Compose files insert into a service.
-func (c *converter) passwordPath(service string) string {
-	return c.secretPath(c.withEncrypted[service], service)
-}
+func (c *converter) passwordPath(service string) string { return c.versionedPath(secretLabel, service) }
 
 // store adds an item to a variable, and returns its name, which differs from name if that has another value.
 func (c *converter) store(at, path, name, value string) string {
-	variables := c.secrets
-	if strings.HasPrefix(path, deploy.EnvFilePrefix(c.project.Name)) {
-		variables = c.versioned
+	if c.values[path] == nil {
+		c.values[path] = map[string]string{}
 	}
-	if variables[path] == nil {
-		variables[path] = map[string]string{}
-	}
-	name = addUnique(variables[path], name, value)
+	name = addUnique(c.values[path], name, value)
 
 	size := 0
-	for name, value := range variables[path] {
+	for name, value := range c.values[path] {
 		size += len(name) + len(value)
 	}
 	if size > state.MaxVariableBytes {
@@ -144,6 +123,9 @@ func (c *converter) storeEnvironment(s *types.ServiceConfig) {
 		secret := copies || hasPassword(name, value)
 		if key := [2]string{s.Name, name}; (secret && c.variables.imported[key]) || c.variables.private[key] {
 			value = placeholder(c.store(s.Name, c.passwordPath(s.Name), identifier(name), plain))
+			if use := c.variables.uses[name]; use != nil && use.passed && !hasPassword(name, plain) {
+				use.copied = true
+			}
 		} else {
 			value = c.storeMarked(s.Name, value)
 		}
@@ -164,8 +146,9 @@ func (c *converter) envFileValues(s types.ServiceConfig) map[string]string {
 
 // storeEnvFiles stores the values of a service's env files.
 func (c *converter) storeEnvFiles(s types.ServiceConfig, values map[string]string) {
+	path := c.versionedPath(envFileLabel, s.Name)
 	for _, name := range sorted(values) {
-		item := c.store(s.Name, c.versionedPath(envFileLabel, s.Name), identifier(name), values[name])
+		item := c.store(s.Name, path, identifier(name), values[name])
 		s.Environment[name] = new(placeholder(envFileMark + item))
 	}
 }
@@ -216,7 +199,7 @@ func (c *converter) refuseSecret(at, value string) {
 // secretBlock gives a task the variables with its passwords and the values of its env files.
 func (c *converter) secretBlock(s *service, task *body) {
 	add := func(label, path string) {
-		if c.secrets[path] != nil || c.versioned[path] != nil {
+		if c.values[path] != nil {
 			b := task.Block("secret", label)
 			b.Set("path", path)
 			b.Set("optional", false)

@@ -59,7 +59,7 @@ func (g guard) remedy() string {
 func (c *converter) findGuards() {
 	services, anyUnread := c.project.AllServices(), false
 	for _, name := range sorted(services) {
-		s, unset := c.withEnvironment(services[name])
+		s := c.withEnvironment(services[name])
 		settings, unread := c.traefikSettings(s)
 		setsEntryPoint := func(key string) bool { return strings.HasPrefix(key, "entrypoints.") }
 		if !traefikImage.MatchString(services[name].Image) && !slices.ContainsFunc(sorted(settings), setsEntryPoint) {
@@ -67,7 +67,6 @@ func (c *converter) findGuards() {
 		}
 
 		c.knowsTraefik = true
-		c.traefikGaps = append(c.traefikGaps, c.gapsInTraefik(s, unset)...)
 		if unread != "" {
 			anyUnread = true
 			c.note(name+".volumes", "cannot read "+unread+": if Traefik's configuration restricts an entry point, the "+
@@ -81,7 +80,20 @@ func (c *converter) findGuards() {
 			c.addGuard(name, g, services)
 		}
 	}
-	c.knowsTraefik = c.knowsTraefik && !anyUnread && len(c.traefikGaps) == 0
+	c.knowsTraefik = c.knowsTraefik && !anyUnread
+}
+
+// withEnvironment returns a service with its complete environment. Loading resolves that only for the enabled profiles.
+func (c *converter) withEnvironment(s types.ServiceConfig) types.ServiceConfig {
+	if _, enabled := c.project.Services[s.Name]; enabled {
+		return s
+	}
+
+	unused := Input{Dir: c.in.Dir}.newVariables()                                    // so that its values appear in no note
+	if env, err := unused.serviceEnvironment(s, c.project.Environment); err == nil { // it need not be able to run
+		s.Environment = env
+	}
+	return s
 }
 
 // privateAddress returns the one address to which a Traefik service binds port 80 or 443, or "".
@@ -198,8 +210,8 @@ func (c *converter) closeGuarded(s *service, tags []string) []string {
 // CheckGuards returns an error if the project's job would open routes that are closed in the stored one, only because
 // the Traefik configuration that guards them is no longer available.
 func (r *Result) CheckGuards(stored, job *state.Job) error {
-	if err := r.checkUnsetLabels(stored); err != nil || r.knowsTraefik {
-		return err
+	if r.knowsTraefik {
+		return nil
 	}
 
 	for _, tag := range slices.Concat(tagsByService(stored)...) {
@@ -219,9 +231,6 @@ func (r *Result) CheckGuards(stored, job *state.Job) error {
 		}
 
 		loss := fmt.Sprintf("the routes on the entry point %s would lose Traefik's %s", g.entryPoint, g)
-		if len(r.traefikGaps) > 0 {
-			return lacksError(loss, r.traefikGaps...)
-		}
 		return fmt.Errorf("%s\n  To keep the protection, %s\n"+
 			"  To drop it, first apply the project with Traefik, but without that setting", loss, g.remedy())
 	}

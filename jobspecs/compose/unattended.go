@@ -19,6 +19,11 @@ import (
 // bareReference matches an escaped dollar sign, or a reference that has no default.
 var bareReference = regexp.MustCompile(`\$\$|\$[A-Za-z_]\w*|\$\{[A-Za-z_]\w*\}`)
 
+const gapStart, gapEnd = "\ue002", "\ue003"
+
+// gapMarker matches the place of an unset variable.
+var gapMarker = regexp.MustCompile(gapStart + `([^` + gapEnd + `]*)` + gapEnd)
+
 // barePrefix starts the names that renameBare gives to those references.
 const barePrefix = "DROVER_BARE__"
 
@@ -142,7 +147,9 @@ func (v *variables) findStored(environ, fromFiles types.Mapping) {
 
 	secrets := slices.Collect(maps.Values(stored))
 	for name, value := range environ.Clone().Merge(fromFiles) {
-		v.stored[name] = slices.ContainsFunc(secrets, func(s string) bool { return strings.Contains(value, s) })
+		if slices.ContainsFunc(secrets, func(s string) bool { return strings.Contains(value, s) }) {
+			v.stored[name] = true
+		}
 	}
 }
 

@@ -26,13 +26,17 @@ type variables struct {
 
 	fromFile map[[2]string]bool // those of imported that an env_file sets
 	inserted map[string]string  // the values that were inserted into the Compose files, with placeholders
-	gaps     gaps
+
+	ledger
+	uses        map[string]*variableUse
+	sources     map[string]source
+	hasLocalEnv bool // Git does not track one of the files with the project's variables
 
 	decrypt   func(name string, text []byte) ([]byte, error)
 	encrypted map[string]bool // the placeholders whose values, or parts of them, were encrypted
 
-	environ     types.Mapping              // of the process
-	undecrypted map[string]undecryptedFile // by path
+	environ     types.Mapping    // of the process
+	undecrypted map[string]error // why a file is read like a plain one, by path
 
 	unattended bool               // see Input.SetCommand
 	missing    map[string]string  // see require
@@ -41,13 +45,14 @@ type variables struct {
 	private    map[[2]string]bool // the services and environment variables that have one of those
 }
 
-func newVariables(apply bool) *variables {
+func (in Input) newVariables() *variables {
 	return &variables{
-		apply: apply, unset: map[string]bool{}, secrets: map[string]string{},
+		ledger: in.newLedger(), uses: map[string]*variableUse{}, sources: map[string]source{},
+		apply: in.Apply, unset: map[string]bool{}, secrets: map[string]string{},
 		expanded: map[string]bool{}, imported: map[[2]string]bool{}, paths: portablePaths{},
-		fromFile: map[[2]string]bool{}, inserted: map[string]string{}, gaps: newGaps(),
+		fromFile: map[[2]string]bool{}, inserted: map[string]string{},
 		encrypted: map[string]bool{}, missing: map[string]string{}, stored: map[string]bool{},
-		withStored: map[string]bool{}, private: map[[2]string]bool{}, undecrypted: map[string]undecryptedFile{},
+		withStored: map[string]bool{}, private: map[[2]string]bool{}, undecrypted: map[string]error{},
 	}
 }
 
@@ -111,28 +116,21 @@ func (v *variables) hide(name, value string) string {
 // substitute interpolates variables as the library does, but replaces secrets with placeholders and records unset
 // variables.
 func (v *variables) substitute(text string, values template.Mapping) (string, error) {
-	inserted, absent, gap := false, "", ""
-	insertsStored := false
+	inserted, insertsStored := false, false
+	values = v.using(values)
 	lookup := func(name string) (string, bool) {
 		value, found := values(name)
+		v.useOf(name).inText = true
 		if value = v.hide(name, value); value != "" {
 			inserted, v.inserted[name] = true, value
 		}
-		if !found {
-			absent = name
-		}
-		gap = cmp.Or(gap, v.gaps.inVariables[name])
 		insertsStored = insertsStored || v.stored[name]
 		return value, found
 	}
 	replace := func(expr string, values template.Mapping, cfg *template.Config) (string, error) {
-		absent = ""
 		value, found, err := template.DefaultReplacementAppliedFunc(expr, values, cfg)
 		if !found && err == nil {
 			v.unset[strings.Trim(expr, "${}")] = true
-		}
-		if value == "" && absent != "" {
-			gap, v.gaps.unset[absent] = absent, absent
 		}
 		return value, err
 	}
@@ -141,9 +139,6 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 		template.WithoutLogging)
 	if inserted {
 		v.expanded[out] = true
-	}
-	if gap != "" {
-		v.gaps.inTexts[out] = gap
 	}
 	if insertsStored {
 		v.withStored[out] = true

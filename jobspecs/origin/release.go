@@ -25,6 +25,12 @@ func Record(snap *state.Snapshot, j *state.Job, file *state.Submission, given *s
 		r = earlier
 	}
 
+	// Only the leader writes the parts that name variables.
+	r.Overrides, r.Inputs, r.Variables = earlier.Overrides, nil, ""
+	if r.Origin == earlier.Origin {
+		r.Inputs, r.Variables = earlier.Inputs, earlier.Variables
+	}
+
 	if given != nil {
 		r.Commit, r.Dirty, r.Builds = given.Commit, given.Dirty, given.Builds
 	}

@@ -138,7 +138,21 @@ const (
 	UnsetVariable Code = "unset_variable"
 	NotEmpty      Code = "not_empty"
 	Importing     Code = "importing" // another import into the volume is in progress
-	OtherProject  Code = "other_project"
+)
+
+// Why the leader refuses a new version of an application.
+const (
+	OtherProject  Code = "other_project" // it would replace another application, or be a second copy of one
 	OutsideStack  Code = "outside_stack"
+	Removes       Code = "removes" // a service, a volume, a secret, a guard, an address or a file would go
+	Moves         Code = "moves"   // a service would leave its address or its data behind
+	DoesNotFit    Code = "does_not_fit"
+	Middleware    Code = "middleware" // a route would lose the middleware that protects it
 	MountSwitched Code = "mount_switched"
+	FilesChanged  Code = "files_changed" // an edit of a mounted path would not reach its volume
+	InputMissing  Code = "input_missing"
+	LocalDiffers  Code = "local_differs"  // a file outside Git differs from the one that was applied
+	SecretDiffers Code = "secret_differs" // a Kubernetes Secret differs from its variable
+	Ciphertext    Code = "ciphertext"
+	OldClient     Code = "old_client"
 )

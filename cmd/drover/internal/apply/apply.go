@@ -28,6 +28,7 @@ type applyOptions struct {
 	wait      bool
 	yes       bool
 	mayMove   bool
+	allow     api.Allow
 	timeout   time.Duration
 	stack     string
 	flags     *pflag.FlagSet
@@ -50,7 +51,9 @@ type applyOptions struct {
 	pull          bool
 	keepFiles     []string
 	projectInput  compose.Input
-	versioned     []*versionedSet   // see planVersioned
+	noLocal       bool
+	namesFiles    bool              // the Compose files are not the defaults of a directory
+	keptFiles     bool              // they are those of the last apply
 	copyNodes     map[string]string // see planCopies
 }
 
@@ -119,6 +122,7 @@ Exit codes:
 			if o.updateSecrets && o.keepSecrets {
 				return errors.New("--update-secrets and --keep-secrets contradict each other; omit one of them")
 			}
+			o.allow = api.Allow{Removals: o.prune, Moves: o.mayMove, Secrets: o.updateSecrets, KeptSecrets: o.keepSecrets}
 			if o.git != nil {
 				return o.applyFromGit(cmd.Context(), a)
 			}
@@ -132,14 +136,15 @@ Exit codes:
 	fs.StringArrayVarP(&o.paths, "filename", "f", nil,
 		"`file` or directory to apply, or - for standard input (repeatable)")
 	fs.BoolVarP(&o.recursive, "recursive", "R", false, "include subdirectories")
-	fs.BoolVar(&o.prune, "prune", false, "stop the stack's jobs that have no file, and removed Compose services")
+	fs.BoolVar(&o.prune, "prune", false, "remove the jobs, services, secrets and routes that the files lack")
 	fs.StringVar(&o.stack, "stack", "", "apply the jobs as this `stack`, a named set of jobs")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what the jobs need, without applying them")
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
 	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
 	fs.BoolVar(&o.mayMove, "allow-moves", false, "let Compose services leave their address and image volumes behind")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
-	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored variables with the manifests' Secrets")
+	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored secrets with those of your files")
+	fs.BoolVar(&o.noLocal, "no-local", false, "ignore the env, secret and override files that Git does not track")
 	fs.BoolVar(&o.keepSecrets, "keep-secrets", false, "keep stored values that differ from the manifests' Secrets")
 	fs.StringArrayVar(&o.keepFiles, "keep-files", nil,
 		"keep the volume of a mounted `path` although its files have changed (repeatable)")
@@ -158,7 +163,7 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if len(files.valid)+len(files.invalid) == 0 {
 		return o.applyOnlySecrets(ctx, a)
 	}
-	if err := o.compareProject(ctx, a); err != nil {
+	if err := o.compareProject(); err != nil {
 		return err
 	}
 	if err := files.err(); err != nil && !o.dryRun {

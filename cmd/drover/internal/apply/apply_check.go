@@ -56,7 +56,6 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 		return err
 	}
 	secrets.print(a, true)
-	o.printVersioned(a.Out, "would be")
 	if err := o.printFills(ctx, a, c); err != nil {
 		return err
 	}
@@ -105,9 +104,6 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 		}
 		list.addUnplaced(plan.Jobs[i].Explanation)
 		list.addUnplaced(unplacedLater(planned[i].job, &plan.Jobs[i].PlanView))
-	}
-	if err := s.checkRotation(plan); err != nil {
-		return err
 	}
 	return o.checkFit(ctx, a, c, s)
 }

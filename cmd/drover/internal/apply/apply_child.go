@@ -108,7 +108,6 @@ func (o *applyOptions) checkConfirmed(ctx context.Context, a *cli.App, c *api.Cl
 	}
 
 	s.secrets.print(a, true)
-	o.printVersioned(a.Out, "would be")
 	if err := o.printFills(ctx, a, c); err != nil {
 		return err
 	}

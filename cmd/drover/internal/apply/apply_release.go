@@ -2,7 +2,6 @@ package apply
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -22,22 +21,14 @@ func readRelease(ctx context.Context, c *api.Client, namespace, id string) (stat
 }
 
 // completeReleases adds the commit and the builds to the records of the files, whose jobs have their final images.
-func (o *applyOptions) completeReleases(ctx context.Context, c *api.Client, files []jobFile) error {
+func (o *applyOptions) completeReleases(ctx context.Context, files []jobFile) {
 	commit, dirty := o.checkedOut(ctx)
 	for _, f := range files {
 		f.release.Commit, f.release.Dirty = commit, dirty
-		if f.job != o.projectJob {
-			continue
+		if f.job == o.projectJob {
+			f.release.Builds = slices.Concat(o.build.records, o.storedRelease.Builds)
 		}
-
-		info, err := c.AccessInfo(ctx)
-		if err != nil {
-			return fmt.Errorf("read the cluster's feature level: %w", err)
-		}
-		f.release.Builds = slices.Concat(o.build.records, o.storedRelease.Builds)
-		job.KeepRelease(info.Level, f.job, f.submission, *f.release)
 	}
-	return nil
 }
 
 // checkedOut returns the commit that all applied paths are from, or "". The leader knows that of a run from Git.

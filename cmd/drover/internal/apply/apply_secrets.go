@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/varref"
 )
@@ -61,13 +60,6 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 			})
 		}
 	}
-	if o.project != nil {
-		for _, path := range cli.SortedKeys(o.project.Secrets) {
-			items := maps.Clone(o.project.Secrets[path])
-			all = append(all, &secretChange{namespace: o.projectJob.Namespace, path: path, after: items, compose: true})
-		}
-	}
-
 	for _, s := range all {
 		s.fromGit = o.git != nil
 		update := o.updateSecrets || (s.decrypted && s.fromGit && !o.keepSecrets)
@@ -83,10 +75,7 @@ func (o *applyOptions) planSecrets(ctx context.Context, c *api.Client) (secretCh
 			return nil, err
 		}
 	}
-	if err := errs.First(o.checkUnset(all), o.checkUndecrypted(all)); err != nil {
-		return all, err
-	}
-	return all, o.checkOptional(all)
+	return all, nil
 }
 
 // checkDelivered refuses a Secret whose variable would keep other values, unless the user has chosen that. Replacing

@@ -65,13 +65,14 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 		}
 		s.pins[i] = append(s.pins[i], unresolved...)
 	}
-	return s, o.completeReleases(ctx, c, files)
+	o.completeReleases(ctx, files)
+	return s, nil
 }
 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
 // which other jobs to stop.
 func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFile) (*jobSet, error) {
-	s := &jobSet{prune: o.prune, orphans: o.orphans, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
+	s := &jobSet{prune: o.prune, orphans: o.orphans, ApplyRequest: api.ApplyRequest{Stack: o.stack, Allow: o.allow}}
 	namespaces := map[string]bool{}
 	var jobs []*state.Job
 	for _, f := range files {
@@ -111,6 +112,14 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 		s.Jobs = append(s.Jobs, api.ApplyJob{
 			Job: j, JobModifyIndex: modifyIndex, Submission: files[i].submission, Release: files[i].release,
 		})
+
+		// The conversion depends on the version that it has read.
+		if applied := &s.Jobs[i]; j == o.projectJob {
+			applied.Project = &api.ProjectValues{Inputs: o.project.Inputs, Values: o.project.Values}
+			if applied.JobModifyIndex = 0; o.storedProject != nil {
+				applied.JobModifyIndex = o.storedProject.JobModifyIndex
+			}
+		}
 	}
 	return s, o.checkSkipped(ctx, c, s)
 }
@@ -138,6 +147,8 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files
 	if err != nil {
 		return nil, err
 	}
+	printSecrets(a.Out, plan.Plan, "would be")
+
 	var added, changed, unchanged, unplaced, nowhere int
 	for i := range plan.Jobs {
 		view, id := &plan.Jobs[i], s.Jobs[i].Job.ID
@@ -237,9 +248,6 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if err := o.fillVolumes(ctx, a, c, s); err != nil {
 		return err
 	}
-	if err := o.storeVersioned(ctx, c, s); err != nil {
-		return err
-	}
 	if err := s.secrets.write(ctx, c); err != nil {
 		return err
 	}
@@ -253,7 +261,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 
 	s.secrets.markAttached(resp.Index)
 	s.secrets.print(a, false)
-	o.printVersioned(a.Out, "was")
+	printSecrets(a.Out, resp.Plan, "was")
 	s.printImages(a.Out)
 	o.pruneCopies(ctx, a, c)
 	for i := range resp.Jobs {
@@ -278,9 +286,6 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	replaced := o.wait && err == nil
 	if replaced {
 		err = s.awaitSecrets(ctx, a, c, o.timeout)
-	}
-	if err != nil {
-		s.secrets.printRotated(a.Out)
 	}
 	err = errors.Join(printStopped(a.Out, resp.Stopped), err)
 	if !replaced {

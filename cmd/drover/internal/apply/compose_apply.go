@@ -11,11 +11,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/feature"
 )
 
 // loadProject converts the Compose project of an apply, if it has one, and adds its job to files.
@@ -31,34 +29,31 @@ func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, 
 		return err
 	}
 
-	project, err := o.compose.input(a, in, paths)
+	project, err := o.readProject(ctx, a, in, paths)
 	if err != nil {
 		return err
 	}
-	project.JobDir, project.Apply = project.Dir, true
-	o.completeFromGit(a, &project)
 	if all := composeFilesIn(project.Dir); len(paths) == 1 && len(all) > 1 && all[0] == filepath.Clean(paths[0]) {
 		fmt.Fprintf(a.Err, "Skipped %s, as `docker compose -f` does; to include it, name it or its directory "+
 			"with -f.\n", all[1])
 	}
 
-	o.project, err = compose.Convert(ctx, project)
-	if err == nil && slices.ContainsFunc(o.project.Mounts, func(m compose.Mount) bool { return m.Empty }) {
-		// The notes depend on whether such a path keeps a copy.
-		if project.Copies = storedCopies(ctx, a, o.project.Name); len(project.Copies) > 0 {
-			o.project, err = compose.Convert(ctx, project)
-		}
-	}
-	if err != nil {
+	if o.project, err = compose.Convert(ctx, project); err != nil {
 		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
 	}
-	o.explainProject(ctx, a)
+	if o.storedProject != nil && o.storedProject.ID != o.project.Name {
+		return fmt.Errorf("nothing was applied because the kept values of project %q would rename it to %q\n  "+
+			"Choose one with --project-name", o.storedProject.ID, o.project.Name)
+	}
+	o.projectInput = project
+	o.explainProject(a)
+	o.printKept(a.Out)
 
 	f, err := parseProject(a, project, o.project)
 	if err != nil {
 		return err
 	}
-	o.projectJob, o.projectInput = f.job, project
+	o.projectJob, f.release.Args = f.job, o.projectArgs()
 	files.add(f)
 	return nil
 }
@@ -95,42 +90,27 @@ func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, err
 
 	job.Namespace = selectedNamespace(a)
 	source := &state.Submission{Source: string(r.Job), Format: state.FormatHCL}
-	release := &state.Release{
-		Origin: state.FromCompose, Extended: r.Extended, Notes: noteIDs(r), OptionalEnvFiles: existingOptional(r),
-	}
+	release := &state.Release{Origin: state.FromCompose, Extended: r.Extended, Notes: noteIDs(r)}
 	return jobFile{path: name, job: job, submission: source, release: release}, nil
 }
 
 // compareProject compares the project with its stored job. It finds the services that would stop, and chooses the stack
 // unless the user has.
-func (o *applyOptions) compareProject(ctx context.Context, a *cli.App) error {
+func (o *applyOptions) compareProject() error {
 	j := o.projectJob
 	if j == nil {
 		return nil
 	}
 
-	c, err := a.Client()
-	if err != nil {
-		return err
-	}
-
-	stored, _, err := c.Job(ctx, j.ID, api.QueryOptions{Namespace: j.Namespace})
-	if err != nil && !cli.IsNotFound(err) {
-		return err
-	}
-
-	if err == nil {
-		o.storedProject = stored.Job
-		if o.storedRelease, err = job.ReadRelease(ctx, c, stored); err != nil {
-			return err
-		}
-		if err := o.project.CheckGuards(stored.Job, j); err != nil {
+	stored := o.storedProject
+	if stored != nil {
+		if err := o.project.CheckGuards(stored, j); err != nil {
 			return fmt.Errorf("nothing was applied because %w", err)
 		}
 	}
 
 	stack := j.ID
-	if err == nil && !stored.Stop {
+	if stored != nil && !stored.Stop {
 		stack = cmp.Or(stored.Stack, stack)
 		kept := taskNames(j.TaskGroups)
 		o.orphans = slices.DeleteFunc(taskNames(stored.TaskGroups), func(name string) bool {
@@ -162,9 +142,6 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 		return err
 	}
 
-	if err := o.adaptProject(ctx, a, c, files); err != nil {
-		return err
-	}
 	if err := o.checkMounts(ctx, c); err != nil {
 		return err
 	}
@@ -176,7 +153,7 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 	}
 
 	o.warnOfMounts(a)
-	return o.planVersioned(ctx, c, o.projectFile(files).submission)
+	return nil
 }
 
 // projectFile returns the entry of files that has the project's job. It is a spare one if the job was rejected.
@@ -187,46 +164,6 @@ func (o *applyOptions) projectFile(files *jobFiles) *jobFile {
 		}
 	}
 	return &jobFile{submission: &state.Submission{}, release: &state.Release{}}
-}
-
-// adaptProject converts the project again if the cluster or the token rules out a part of the first result.
-func (o *applyOptions) adaptProject(ctx context.Context, a *cli.App, c *api.Client, files *jobFiles) error {
-	in := &o.projectInput
-	in.Copies = copiesOf(o.storedProject)
-	next := copiesOf(o.projectJob)
-
-	if slices.ContainsFunc(next, func(name string) bool { return !slices.Contains(in.Copies, name) }) {
-		in.KeepCopies = !mayFill(ctx, c, o.projectJob.Namespace)
-	}
-	isDropped := func(name string) bool {
-		return !slices.ContainsFunc(next, func(other string) bool { return succeeds(other, name) })
-	}
-
-	mayFallBack := func(g state.TaskGroup) bool { return g.KeepsData() && !g.Update.NoFallback }
-	if slices.ContainsFunc(o.projectJob.TaskGroups, mayFallBack) {
-		info, err := c.AccessInfo(ctx)
-		if err != nil {
-			return fmt.Errorf("read the cluster's feature level: %w", err)
-		}
-		in.Unguarded = info.Level < feature.Healing
-	}
-	if !in.KeepCopies && !in.Unguarded && !slices.ContainsFunc(in.Copies, isDropped) {
-		return nil
-	}
-
-	r, err := compose.Convert(ctx, *in)
-	if err != nil {
-		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
-	}
-	r.Notes = o.project.Notes // those that were printed
-
-	f, err := parseProject(a, *in, r)
-	if err != nil {
-		return err
-	}
-	o.project, *o.projectJob = r, *f.job
-	o.projectFile(files).submission, o.projectFile(files).release = f.submission, f.release
-	return nil
 }
 
 // taskNames returns the sorted names of all tasks, which are those of the Compose services.

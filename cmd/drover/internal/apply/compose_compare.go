@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/api"
@@ -11,17 +10,6 @@ import (
 
 // unknownValue stands for a stored value that differs from the input. Items are text, so none has this value.
 const unknownValue = "\xff"
-
-// compareWith returns how items differ from a stored variable of a project. It is not meant to be written.
-func compareWith(ctx context.Context, c *api.Client, namespace, path string, items map[string]string) (
-	*secretChange, error,
-) {
-	s := &secretChange{namespace: namespace, path: path, after: items, compose: true}
-	if err := s.compare(ctx, c); err != nil {
-		return nil, fmt.Errorf("nothing was applied because %s cannot be compared with the project: %w", s, err)
-	}
-	return s, nil
-}
 
 // compare takes the place of read for a token that may not read a variable. It sets s.compared unless the servers
 // refuse to compare a Secret.

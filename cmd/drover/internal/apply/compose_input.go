@@ -58,14 +58,14 @@ func (o *composeOptions) rejectFlags() error {
 // input reads the files of a project, for which a directory may stand. The first determines its directory.
 func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compose.Input, error) {
 	in := compose.Input{
-		Dir: ".", Environ: found.environ, EnvFiles: o.envFiles, Profiles: o.profiles, OneGroup: o.oneGroup,
+		Dir: ".", Environ: found.environ, EnvFiles: withoutReset(o.envFiles), Profiles: o.profiles, OneGroup: o.oneGroup,
 		HostPaths: o.hostPaths, DefaultCaps: taskconfig.DefaultCaps(), Scale: map[string]int{},
 		Decrypt: found.keys.Decrypt, Recipient: found.keys.Recipient,
 	}
 	if !slices.Contains([]string{"", "volumes", "node"}, o.hostPaths) {
 		return in, fmt.Errorf("invalid --host-paths %q: use volumes or node", o.hostPaths)
 	}
-	for _, entry := range o.scale {
+	for _, entry := range withoutReset(o.scale) {
 		service, number, _ := strings.Cut(entry, "=")
 		n, err := strconv.ParseUint(number, 10, 16)
 		if err != nil {
@@ -77,38 +77,44 @@ func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compo
 		in.Environ = append(in.Environ, "COMPOSE_PROJECT_NAME="+o.name)
 	}
 
-	paths, err := expandDirectories(&in, paths)
-	if err != nil {
-		return in, err
-	}
+	paths = expandDirectories(&in, paths)
 	if found.piped[paths[0]] == nil {
 		in.Dir = filepath.Dir(paths[0])
 	}
 
+	var err error
+	in.Files, err = found.composeSources(a, paths)
+	return in, err
+}
+
+// withoutReset drops the empty value with which a user resets a kept flag.
+func withoutReset(values []string) []string {
+	return slices.DeleteFunc(slices.Clone(values), func(value string) bool { return value == "" })
+}
+
+func (in *inputs) composeSources(a *cli.App, paths []string) (files []compose.Source, err error) {
 	for _, path := range paths {
-		text, err := found.read(a, path, jobspecs.MaxSource)
+		text, err := in.read(a, path, jobspecs.MaxSource)
 		if err != nil {
-			return in, err
+			return nil, err
 		}
-		in.Files = append(in.Files, compose.Source{Name: sourceName(path), Text: text})
+		files = append(files, compose.Source{Name: sourceName(path), Text: text})
 	}
-	return in, nil
+	return files, nil
 }
 
 // expandDirectories replaces each directory with the files that Docker Compose reads there when none is specified.
-func expandDirectories(in *compose.Input, paths []string) (files []string, err error) {
+func expandDirectories(in *compose.Input, paths []string) (files []string) {
 	for _, path := range paths {
 		if !isDir(path) {
 			files = append(files, path)
 			continue
 		}
 
-		listed, err := compose.Input{
+		listed := compose.Input{
 			Dir: path, Environ: in.Environ, EnvFiles: in.EnvFiles, Decrypt: in.Decrypt,
 		}.ListedFiles()
 		switch {
-		case err != nil:
-			return nil, err
 		case len(listed) == 0:
 			listed = composeFilesIn(path)
 		case len(in.EnvFiles) == 0: // the first file may be in another directory, and then both .env files count
@@ -117,7 +123,7 @@ func expandDirectories(in *compose.Input, paths []string) (files []string, err e
 		}
 		files = append(files, listed...)
 	}
-	return files, nil
+	return files
 }
 
 // composeFilesIn returns the Compose files of a directory that have the default names.

@@ -30,25 +30,6 @@ func copiesOf(j *state.Job) (names []string) {
 	return names
 }
 
-// storedCopies returns the copiesOf a stored job, or nil if it cannot be read. A later request reports why.
-func storedCopies(ctx context.Context, a *cli.App, jobID string) []string {
-	c, err := a.Client()
-	if err != nil {
-		return nil
-	}
-	stored, _, err := c.Job(ctx, jobID, api.QueryOptions{Namespace: selectedNamespace(a)})
-	if err != nil {
-		return nil
-	}
-	return copiesOf(stored.Job)
-}
-
-// mayFill reports whether the token may create and fill volumes. If that is unknown, the attempt tells.
-func mayFill(ctx context.Context, c *api.Client, namespace string) bool {
-	self, _, err := c.ACLSelf(ctx, api.QueryOptions{Namespace: namespace})
-	return err != nil || self.Management || self.Open || slices.Contains(self.Capabilities, string(api.CapVolumeWrite))
-}
-
 // checkMounts refuses to replace the project's files in a service with nothing, or with an old copy.
 func (o *applyOptions) checkMounts(ctx context.Context, c *api.Client) error {
 	j := o.storedProject

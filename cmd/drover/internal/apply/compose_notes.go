@@ -1,12 +1,10 @@
 package apply
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/compose"
@@ -32,33 +30,12 @@ func noteIDs(r *compose.Result) (ids []string) {
 	return ids
 }
 
-// printedNotes returns the IDs of the notes of a job's last apply. If they cannot be read, all notes count as new.
-func printedNotes(ctx context.Context, a *cli.App, jobID string) map[string]bool {
-	c, err := a.Client()
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-
-	release, err := readRelease(ctx, c, selectedNamespace(a), jobID)
-	if err != nil {
-		return nil
-	}
-
-	printed := map[string]bool{}
-	for _, id := range release.Notes {
-		printed[id] = true
-	}
-	return printed
-}
-
 // explainProject prints the project's new notes, or with --dry-run, all of them.
-func (o *applyOptions) explainProject(ctx context.Context, a *cli.App) {
+func (o *applyOptions) explainProject(a *cli.App) {
 	all := o.project
-	var printed map[string]bool
-	if !o.dryRun && len(all.Notes)+len(all.Agent) > 0 {
-		printed = printedNotes(ctx, a, all.Name)
+	printed := map[string]bool{}
+	for _, id := range o.storedRelease.Notes {
+		printed[id] = !o.dryRun
 	}
 
 	fresh, omitted := &compose.Result{Name: all.Name, Agent: all.Agent}, 0

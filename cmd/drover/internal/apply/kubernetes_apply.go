@@ -100,11 +100,7 @@ func (o *applyOptions) planConverted(ctx context.Context, c *api.Client, s *jobS
 	}
 
 	if s.secrets.hasWrites() {
-		plan, err := c.PlanApply(ctx, &s.ApplyRequest)
-		if err != nil {
-			return err
-		}
-		if err := s.checkRotation(plan); err != nil {
+		if _, err := c.PlanApply(ctx, &s.ApplyRequest); err != nil {
 			return err
 		}
 	}
@@ -115,6 +111,13 @@ func (o *applyOptions) planConverted(ctx context.Context, c *api.Client, s *jobS
 	}
 	s.checklist.prerequisites = s.secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
 	return nil
+}
+
+// withoutVersioned omits the variables that the request brings for the project.
+func (o *applyOptions) withoutVersioned(list []state.Prerequisite) []state.Prerequisite {
+	return slices.DeleteFunc(list, func(p state.Prerequisite) bool {
+		return o.project != nil && o.project.Values[p.Path] != nil
+	})
 }
 
 // printOtherNamespaces tells where the jobs are that later commands will not show by default.

@@ -282,7 +282,6 @@ func (o *deployOptions) register(
 	if o.Job == nil {
 		release.Origin = state.FromDeploy
 	}
-	KeepRelease(o.Level, result.Job, result.Submission, release)
 
 	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
 		Job: result.Job, Submission: result.Submission, Pin: api.PinOff, EnforceIndex: true, JobModifyIndex: index,

@@ -6,7 +6,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/feature"
 )
 
 // ReadRelease returns the record of a stored job.
@@ -23,13 +22,4 @@ func ReadRelease(ctx context.Context, c *api.Client, j *api.JobView) (state.Rele
 		return state.Release{}, err
 	}
 	return state.InferRelease(j.Job, &text.Submission, state.Release{}), nil
-}
-
-// KeepRelease writes the record of a job into its file if the cluster's level is too low to store it otherwise. file
-// may be nil.
-func KeepRelease(level int, j *state.Job, file *state.Submission, r state.Release) {
-	if level < feature.ReleaseRecords && file != nil && file.Format == state.FormatHCL {
-		r.Builds = r.BuildsOf(j)
-		file.Source = r.InComments(file.Source)
-	}
 }

@@ -1,0 +1,212 @@
+package inputs
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/jobspecs/sops"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+)
+
+const (
+	// maxHolders limits the checkouts that an input lists. Each run of a pipeline may have its own directory.
+	maxHolders = 8
+	// maxInputs is well above the variables and files of the largest published projects.
+	maxInputs = 2000
+)
+
+const localDiffers = "this checkout has other values outside Git than the project runs with: %s"
+
+// Checkout is the author and the directory of an apply.
+type Checkout struct {
+	Author  string
+	Project state.Project
+	Allow   api.Allow
+}
+
+func (c Checkout) id() string {
+	return fmt.Sprintf("%.4x", sha256.Sum256(fmt.Appendf(nil, "%q %q", c.Author, c.Project.Path)))
+}
+
+// mayChange reports whether the checkout's last apply had the stored contents of an input, or its user insists.
+func (c Checkout) mayChange(stored *api.Input) bool {
+	return c.Allow.Secrets || slices.Contains(stored.Holders, c.id())
+}
+
+// Merge replaces the kept inputs with those that a checkout has, whose references are resolved. The others stay.
+// isRecorded is false if the stored version, if any, was applied without a record of its inputs.
+func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
+	if err := checkGiven(given); err != nil {
+		return err
+	}
+	if err := k.checkOverrides(given, from); err != nil {
+		return err
+	}
+
+	var merged, differing []api.Input
+	for _, in := range given {
+		stored := k.Find(in.Kind, in.Name)
+		if in.Absent && stored != nil && !stored.Absent {
+			continue
+		}
+
+		in.Holders, in.Override = nil, nil
+		if stored != nil && isSame(in, *stored) {
+			in.Holders, in.Override = stored.Holders, stored.Override
+		} else if isRecorded && !from.mayReplace(stored, in) {
+			differing = append(differing, in)
+		}
+
+		if in.Local && !slices.Contains(in.Holders, from.id()) {
+			in.Holders = append([]string{from.id()}, in.Holders[:min(len(in.Holders), maxHolders-1)]...)
+		}
+		merged = append(merged, in)
+	}
+	if len(differing) > 0 {
+		return refusal(cause.LocalDiffers, "to keep the project's values, add --no-local; to replace them with yours, "+
+			"add --update-secrets", localDiffers, describe(differing))
+	}
+
+	next := &Kept{inputs: merged}
+	for _, in := range k.inputs {
+		hasValues := in.Kind != state.InputCompose && in.Kind != state.InputFile
+		if hasValues && next.Find(in.Kind, in.Name) == nil {
+			merged = append(merged, in)
+		}
+	}
+	slices.SortFunc(merged, func(a, b api.Input) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name)) })
+
+	k.inputs = merged
+	return nil
+}
+
+// CheckUnrecorded takes the place of the holders for a project that has no record of its inputs yet. Only its last
+// author is taken to have its secrets, so this refuses the local ones of another if they differ.
+func CheckUnrecorded(given []api.Input, plan []api.PlannedSecret, allow api.Allow) error {
+	if allow.Secrets || !slices.ContainsFunc(given, func(in api.Input) bool { return in.Local && !in.Absent }) {
+		return nil
+	}
+
+	for _, secret := range plan {
+		if len(secret.Changed) > 0 {
+			return refusal(cause.LocalDiffers, "have its last author apply it once; to replace the values with yours, "+
+				"add --update-secrets", localDiffers, cmp.Or(secret.File, strings.Join(secret.Changed, ", ")))
+		}
+	}
+	return nil
+}
+
+// mayReplace reports whether an input is an edit of the stored one, which is nil or has other contents.
+func (c Checkout) mayReplace(stored *api.Input, in api.Input) bool {
+	switch {
+	case !in.Local, in.Absent, in.Kind == state.InputFile, c.Allow.Secrets:
+		return true
+	case stored == nil: // the Compose files name the others, but an override file is read because it exists
+		return in.Kind != state.InputCompose || !in.Ignored
+	case stored.Absent:
+		return !in.Ignored || c.mayChange(stored)
+	}
+
+	// Its holder may have forgotten to export a secret, and have a file with one for development.
+	changesSource := in.Source != stored.Source && len(stored.Items) > 0
+	return c.mayChange(stored) && !changesSource
+}
+
+// checkOverrides refuses an apply that lacks a Compose file. The leader cannot merge the kept one into the job.
+func (k *Kept) checkOverrides(given []api.Input, from Checkout) error {
+	checkout := &Kept{inputs: given}
+	for _, stored := range k.inputs {
+		if stored.Kind != state.InputCompose || checkout.Find(stored.Kind, stored.Name) != nil {
+			continue
+		}
+
+		// Pipelines always prune, so that alone does not drop a file that they never had.
+		flags, mayDrop := "--prune", from.Allow.Removals
+		if stored.Local && !from.mayChange(&stored) {
+			flags, mayDrop = "--prune --update-secrets", false
+		}
+		if !mayDrop {
+			return refusal(cause.InputMissing, "restore the file, and name it with -f; to go without it, add "+flags,
+				"the project was applied with %s, which this apply lacks", stored.Name)
+		}
+	}
+	return nil
+}
+
+// checkGiven refuses inputs that are malformed, or were read without their key.
+func checkGiven(given []api.Input) error {
+	if len(given) > maxInputs {
+		return api.NewError(api.CodeTooLarge, "split the project", "the project has %d variables and files, the limit "+
+			"is %d", len(given), maxInputs)
+	}
+
+	kinds := []state.InputKind{
+		state.InputCompose, state.InputVariable, state.InputEnvFile, state.InputSecret, state.InputFile,
+	}
+	seen := &Kept{}
+	for _, in := range given {
+		if !slices.Contains(kinds, in.Kind) || in.Name == "" || seen.Find(in.Kind, in.Name) != nil {
+			return api.NewError(api.CodeInvalid, "", "the input %.100q of kind %.20q is invalid or repeated", in.Name, in.Kind)
+		}
+		seen.inputs = append(seen.inputs, in)
+
+		// A service may decrypt the file of a secret itself.
+		values := in.Text + strings.Join(slices.Collect(maps.Values(in.Items)), "\n")
+		if in.Kind != state.InputSecret && sops.IsEncrypted([]byte(values)) {
+			return refusal(cause.Ciphertext, "set SOPS_AGE_KEY or SOPS_AGE_KEY_FILE to a key of the file",
+				"%s is not decrypted, and services would get ciphertext instead of its values", cmp.Or(in.Source, in.Name))
+		}
+	}
+	return nil
+}
+
+// placeholder matches the place of a secret in the text of a variable.
+var placeholder = regexp.MustCompile("\ue000(\\w+)\ue001")
+
+// Value returns the whole value of a variable.
+func Value(in api.Input) string {
+	return placeholder.ReplaceAllStringFunc(in.Text, func(marked string) string {
+		return in.Items[placeholder.FindStringSubmatch(marked)[1]]
+	})
+}
+
+func isSame(a, b api.Input) bool {
+	switch {
+	case a.Absent || b.Absent:
+		return a.Absent == b.Absent
+	case a.Kind == state.InputVariable:
+		return Value(a) == Value(b)
+	case a.Kind == state.InputCompose, a.Kind == state.InputFile:
+		return a.Digest == b.Digest
+	}
+	return maps.Equal(a.Items, b.Items)
+}
+
+// describe names inputs by their files, as in ".env (A, B), app.env".
+func describe(all []api.Input) string {
+	variables := map[string][]string{}
+	for _, in := range all {
+		if in.Kind == state.InputVariable {
+			source := cmp.Or(in.Source, "the shell")
+			variables[source] = append(variables[source], in.Name)
+		} else if _, listed := variables[in.Name]; !listed {
+			variables[in.Name] = nil
+		}
+	}
+
+	var parts []string
+	for _, file := range slices.Sorted(maps.Keys(variables)) {
+		if names := variables[file]; len(names) > 0 {
+			file += " (" + strings.Join(names, ", ") + ")"
+		}
+		parts = append(parts, file)
+	}
+	return strings.Join(parts, ", ")
+}

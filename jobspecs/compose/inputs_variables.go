@@ -1,0 +1,167 @@
+package compose
+
+import (
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// source is where a variable gets its value.
+type source struct {
+	file   string // "" for the shell
+	digest string // see state.Input
+	kept   bool   // the cluster has the value, and the checkout lacks it
+}
+
+// variableUse is what the project does with a variable.
+type variableUse struct {
+	value      string // with placeholders
+	set, unset bool   // both are true if only some included projects have it
+	differs    bool   // it has several values
+	inText     bool   // a Compose file inserts it
+	passed     bool   // the key environment passes it on
+	copied     bool   // a service gets its whole value as a secret
+}
+
+// isOfMachine reports whether a variable describes a checkout or its user. The record has the flags that COMPOSE_FILE
+// and COMPOSE_PROFILES stand for.
+func isOfMachine(name string) bool {
+	return name == "PWD" || name == "HOME" || strings.HasPrefix(name, "COMPOSE_")
+}
+
+// use records that the project needs a variable, and returns the value to use instead of the checkout's.
+func (v *variables) use(name, value string, found bool) (string, bool) {
+	if !v.apply || isOfMachine(name) {
+		return value, found
+	}
+
+	u := v.useOf(name)
+	kept, isKept := v.kept[inputKey{state.InputVariable, name}]
+	switch {
+	case found:
+		marked := v.hide(name, value)
+		u.differs = u.differs || (u.set && u.value != marked)
+		u.value, u.set = marked, true
+	case isKept && !kept.Ambiguous:
+		value, found = v.hide(name, v.keptValue(kept)), true
+		u.unset = true
+		v.usedKept[inputKey{state.InputVariable, name}] = true
+	default:
+		u.unset = true
+	}
+
+	if found && kept.Override != nil && v.hide(name, value) == kept.Text {
+		return *kept.Override, true
+	}
+	return value, found
+}
+
+func (v *variables) useOf(name string) *variableUse {
+	if v.uses[name] == nil {
+		v.uses[name] = &variableUse{}
+	}
+	return v.uses[name]
+}
+
+// using returns a lookup that records what it is asked, and fills the gaps of env.
+func (v *variables) using(env func(string) (string, bool)) func(string) (string, bool) {
+	return func(name string) (string, bool) {
+		value, found := env(name)
+		return v.use(name, value, found)
+	}
+}
+
+// keptValue returns the value of a kept variable in the form that its file would give it.
+func (v *variables) keptValue(kept api.Input) string {
+	v.stored[kept.Name] = v.stored[kept.Name] || kept.Private
+	withItems := func(replace func(name, reference string) string) string {
+		return secretMarker.ReplaceAllStringFunc(kept.Text, func(marked string) string {
+			name := secretMarker.FindStringSubmatch(marked)[1]
+			return replace(name, kept.Items[name])
+		})
+	}
+
+	// A password is found by its place, and is named after each variable that it passes through.
+	plain := withItems(func(_, reference string) string { return reference })
+	if !api.HasReference(replacePasswords(kept.Name, plain, func(string) string { return "" })) {
+		return plain
+	}
+	return withItems(v.mark)
+}
+
+// keptFrom returns the kept variables that a file has set, and records that as their source.
+func (v *variables) keptFrom(file string) map[string]string {
+	values, name := map[string]string{}, v.nameOf(file)
+	for key, kept := range v.kept {
+		if key.kind == state.InputVariable && kept.Source == name && !kept.Ambiguous {
+			values[kept.Name] = v.keptValue(kept)
+		}
+	}
+	return values
+}
+
+// keptFromShell returns the value of a variable that an earlier apply had in its shell.
+func (v *variables) keptFromShell(name string) (string, bool) {
+	kept, found := v.kept[inputKey{state.InputVariable, name}]
+	if !found || kept.Source != "" || kept.Ambiguous {
+		return "", false
+	}
+	return v.keptValue(kept), true
+}
+
+// outranks reports whether a value that was kept from a shell takes precedence over that of a file. It does if the file
+// is public, and so has a default: a secret always, and another value until that default is edited.
+func (v *variables) outranks(name string, file source, value string) bool {
+	kept := v.kept[inputKey{state.InputVariable, name}]
+	isDefault := !file.kept && file.digest == "" && v.tracking(file.file) == Tracked
+	return isDefault && (len(kept.Items) > 0 || kept.Digest == textDigest([]byte(value)))
+}
+
+// addVariable records a variable that the project uses, unless its value is kept.
+func (c *converter) addVariable(name string, use *variableUse, job string) {
+	v, key := c.variables, inputKey{state.InputVariable, name}
+	from, kept := v.sources[name], v.kept[key]
+	switch {
+	case isOfMachine(name):
+		return
+	case use.set && from.kept:
+		v.usedKept[key] = true
+		return
+	case !use.set && kept.Ambiguous:
+		c.refuse("variables", name+" is not set, and the included projects had different values", "restore their env files")
+		return
+	case !use.set:
+		// The name of what an env file refers to may be a part of a password.
+		if isSpelledOut := use.inText || use.passed; isSpelledOut && !v.usedKept[key] {
+			v.addAbsent(state.InputVariable, name, v.hasLocalEnv)
+		}
+		return
+	}
+
+	in := &api.Input{Text: use.value, Private: v.stored[name] || use.copied, Ambiguous: use.differs || use.unset}
+	in.Kind, in.Name, in.Digest = key.kind, name, from.digest
+
+	// Those who may apply the project can read Text, so it has only what the job shows.
+	isVisible := use.inText || (use.passed && !use.copied)
+	if v.stored[name] && !strings.Contains(job, use.value) {
+		isVisible = false
+	}
+	in.Items = map[string]string{}
+	if !isVisible && use.value != "" && !isPlaceholder(use.value) {
+		in.Text, in.Items[identifier(name)] = placeholder(identifier(name)), v.reveal(use.value)
+	} else {
+		for _, m := range secretMarker.FindAllStringSubmatch(in.Text, -1) {
+			in.Items[m[1]] = v.reveal(m[0])
+		}
+	}
+
+	switch {
+	case from.file != "":
+		in.Source = v.nameOf(from.file)
+		in.Local, in.Ignored = v.tracking(from.file) != Tracked, v.tracking(from.file) == Ignored
+	case len(in.Items) > 0:
+		in.Local, in.Digest = !v.unattended, "" // a file may have repeated the secret
+	}
+	v.given[key] = in
+}
