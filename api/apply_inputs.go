@@ -17,6 +17,11 @@ type ProjectInputs struct {
 	// a part of one.
 	Kept []Input `json:",omitempty"`
 
+	// Filled names the volumes of that job which exist and have their files.
+	Filled []string `json:",omitempty"`
+	// StackModifyIndex is that of the job's stack, or of the stack with its name. It is 0 if there is none.
+	StackModifyIndex uint64 `json:",omitempty"`
+
 	MayFill bool // the token may create and fill volumes
 	Level   int  // the cluster's feature level
 }
@@ -53,6 +58,14 @@ type ProjectValues struct {
 	// Values has the items of the variables that the job reads. Their paths are placeholders, which the leader replaces
 	// in the job and in its source.
 	Values map[string]map[string]string `json:",omitempty"`
+
+	// KeepFiles names the volumes that keep their files although those of the checkout have changed; --keep-files.
+	KeepFiles []string `json:",omitempty"`
+
+	// Pins is what PinJobs returned for the job. A service whose tag it has resolved, or whose tag has no digest, keeps
+	// the build that it runs, unless Pull is set.
+	Pins []ImagePin `json:",omitempty"`
+	Pull bool       `json:",omitempty"`
 }
 
 // Allow lifts refusals of the cluster. Each field names the Cause of the errors that it prevents.

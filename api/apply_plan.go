@@ -39,8 +39,8 @@ type PlannedService struct {
 type PlannedVolume struct {
 	Namespace, Name string
 	Action          PlanAction
-	NodeID          string `json:",omitempty"` // where a new one would be created; "" if it fits nowhere
-	Unfilled        bool   `json:",omitempty"` // it exists, and waits for its files
+	NodeID          string `json:",omitempty"` // in a dry run, where a new one would be; "" if it fits nowhere
+	Unfilled        bool   `json:",omitempty"` // it exists, and waits for its files or is being deleted
 }
 
 // PlannedSecret is a set of secrets that is stored together. It has only their names.

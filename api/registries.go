@@ -37,6 +37,8 @@ type JobPinRequest struct {
 	Pin  string `json:",omitempty"` // a Pin constant; empty means PinAuto
 	// Stack names the stack of the jobs. With PinKeep, a tag that is new to a job gets the digest that the stack runs.
 	Stack string `json:",omitempty"`
+	// Project is the ID of a Compose project whose services keep their builds, so their tags need not resolve.
+	Project string `json:",omitempty"`
 	// Group and Task select the only task to pin. It does not keep its digest if the registry cannot be reached.
 	Group string `json:",omitempty"`
 	Task  string `json:",omitempty"`
