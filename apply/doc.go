@@ -21,7 +21,7 @@
 //	rows        state/job_apply_many.go, state/job_stack.go, state/job_source.go
 //	wire types  api/stack*.go, api/applications.go, api/appview, api/deploy
 //	handlers    apiserver/stack*.go, apiserver/apply_*.go, apiserver/applications.go, apiserver/release*.go
-//	commands    cmd/drover/internal/apply
+//	commands    cmd/drover/internal/apply, cmd/drover/internal/stack
 //	wiring      agent/server/sources.go
 //
 // `drover apply` converts its files to jobs, has their images pinned, and sends them in one request. The handler in

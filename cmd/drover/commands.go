@@ -16,11 +16,13 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/image"
 	"github.com/drover-io/drover/cmd/drover/internal/ingress"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/cmd/drover/internal/jobfile"
 	"github.com/drover-io/drover/cmd/drover/internal/migrate"
 	"github.com/drover-io/drover/cmd/drover/internal/namespace"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
 	"github.com/drover-io/drover/cmd/drover/internal/operator"
 	"github.com/drover-io/drover/cmd/drover/internal/service"
+	"github.com/drover-io/drover/cmd/drover/internal/stack"
 	"github.com/drover-io/drover/cmd/drover/internal/upgrade"
 	"github.com/drover-io/drover/cmd/drover/internal/variable"
 	"github.com/drover-io/drover/cmd/drover/internal/volume"
@@ -36,7 +38,7 @@ func commands(a *cli.App) []*cobra.Command {
 		daemon.NewAgentCommand(a),
 		job.NewDeployCommand(a),
 		job.NewCommand(a),
-		apply.NewStackCommand(a),
+		stack.NewCommand(a),
 		job.NewDeploymentCommand(a),
 		alloc.NewCommand(a),
 		node.NewCommand(a),
@@ -91,8 +93,8 @@ func commands(a *cli.App) []*cobra.Command {
 		daemon.NewDoctorCommand(a),
 		cluster.NewTopCommand(a),
 		cluster.NewRebalanceCommand(a),
-		apply.NewExplainCommand(a),
-		apply.NewFmtCommand(a),
+		jobfile.NewExplainCommand(a),
+		jobfile.NewFmtCommand(a),
 		apply.NewConvertCommand(a),
 		migrate.NewCommand(a),
 		daemon.NewMonitorCommand(a),

@@ -6,18 +6,20 @@
 //
 //   - access: acl, audit, context, invite, login, region, sso, ui
 //   - alloc: alloc, job action, and the shortcuts action, cp, exec, fs, logs and port-forward
-//   - apply: apply, convert, explain, fmt, stack
+//   - apply: apply, convert
 //   - backup: backup
 //   - cluster: events, health, rebalance, status, top, why
 //   - daemon: agent, agent-info, config validate, doctor, join, monitor, server, uninstall, up
 //   - image: image, registry
 //   - ingress: ingress
 //   - job: job, deploy, deployment, ps, and the shortcuts init, inspect, plan, run, scale, start, stop and validate
+//   - jobfile: explain, fmt
 //   - migrate: migrate, config convert
 //   - namespace: namespace, quota
 //   - node: node, site
 //   - operator: alert, operator, system
 //   - service: service
+//   - stack: stack
 //   - upgrade: upgrade
 //   - variable: var
 //   - volume: plugin, volume

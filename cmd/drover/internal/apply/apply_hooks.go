@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 )
 
-// monitorHooksFirst is like monitorAll, but begins with the Helm hooks that the other jobs wait for, and stops if one
+// monitorHooksFirst is like MonitorAll, but begins with the Helm hooks that the other jobs wait for, and stops if one
 // fails. Each hook has its own timeout. jobs corresponds to s.Jobs.
 func (s *jobSet) monitorHooksFirst(
 	ctx context.Context, a *cli.App, c *api.Client, f *job.MonitorOptions, jobs []api.JobRegisterResponse,
@@ -45,7 +45,7 @@ func (s *jobSet) monitorHooksFirst(
 		case hook.IsPostHook():
 			rest = append(rest, jobs[i])
 		default:
-			if err := monitorAll(ctx, a, c, f, jobs[i:i+1], started); err != nil {
+			if err := job.MonitorAll(ctx, a, c, f, jobs[i:i+1], started); err != nil {
 				fmt.Fprintf(a.Out, "No pod is started or replaced until the hook %q has completed. Applying again "+
 					"retries a failed hook.\n", hook.ID)
 				return err
@@ -53,5 +53,5 @@ func (s *jobSet) monitorHooksFirst(
 			started = time.Now()
 		}
 	}
-	return monitorAll(ctx, a, c, f, rest, started)
+	return job.MonitorAll(ctx, a, c, f, rest, started)
 }

@@ -5,20 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/builder"
-	"github.com/drover-io/drover/cmd/drover/internal/job"
-	"github.com/drover-io/drover/state"
 )
-
-// readRelease returns the record of a job's current version.
-func readRelease(ctx context.Context, c *api.Client, namespace, id string) (state.Release, error) {
-	view, _, err := c.Job(ctx, id, api.QueryOptions{Namespace: namespace})
-	if err != nil {
-		return state.Release{}, err
-	}
-	return job.ReadRelease(ctx, c, view)
-}
 
 // completeReleases adds the commit and the builds to the records of the files, whose jobs have their final images.
 func (o *applyOptions) completeReleases(ctx context.Context, files []jobFile) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 )
@@ -92,6 +93,6 @@ func (f skippedFiles) definerOf(ctx context.Context, c *api.Client, at state.Job
 
 // isProject reports whether a job was applied from a Compose project.
 func isProject(ctx context.Context, c *api.Client, namespace, id string) (bool, error) {
-	release, err := readRelease(ctx, c, namespace, id)
+	release, err := job.CurrentRelease(ctx, c, namespace, id)
 	return release.Origin == state.FromCompose, err
 }

@@ -1,3 +1,3 @@
-// Package apply implements the commands that work on job files, Compose files and Kubernetes manifests: apply, convert,
-// explain, fmt and stack. FromGit applies a stack that follows a Git repository.
+// Package apply implements `drover apply` and `drover convert`, which read job files, Compose files and Kubernetes
+// manifests. FromGit applies a stack that follows a Git repository.
 package apply

@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -88,7 +87,7 @@ func (all secretChanges) awaitPods(
 			}
 		}
 	}
-	return monitorAll(ctx, a, c, &job.MonitorOptions{Timeout: timeout}, renewed, started)
+	return job.MonitorAll(ctx, a, c, &job.MonitorOptions{Timeout: timeout}, renewed, started)
 }
 
 // awaitRenewal returns the version of a job that has the written values, or nil if the job's pods need none.
@@ -151,42 +150,4 @@ func (s *secretChange) affectsPods(j *state.Job) bool {
 			return used != nil && (slices.Contains(used.Keys, key) || slices.Contains(used.Keys, varref.AllKeys))
 		})
 	})
-}
-
-// printUnreverted names the variables whose values differ from those that the pods of a stack version had.
-func printUnreverted(ctx context.Context, w io.Writer, c *api.Client, stack *api.StackView, version uint64) error {
-	i := slices.IndexFunc(stack.Versions, func(v state.StackVersion) bool { return v.Version == version })
-	if i < 0 {
-		return nil
-	}
-
-	paths := map[string]bool{}
-	for _, member := range stack.Versions[i].Jobs {
-		versions, _, err := c.JobVersions(ctx, member.ID, api.QueryOptions{Namespace: stack.Namespace})
-		if err != nil {
-			return err
-		}
-		for _, v := range versions.Versions {
-			if v.Version == member.Version {
-				addChangedPaths(paths, v, versions.Versions[0])
-			}
-		}
-	}
-
-	for _, path := range cli.SortedKeys(paths) {
-		fmt.Fprintf(w, "Variable %s has changed since, and is not reverted. To restore it, see %s and %s.\n", path,
-			wording.InlineCommand("var history", stack.Namespace, path),
-			wording.InlineCommand("var revert", stack.Namespace, path))
-	}
-	return nil
-}
-
-func addChangedPaths(paths map[string]bool, before, after *state.Job) {
-	for group, all := range before.PodVariables {
-		for _, had := range all {
-			if has := after.PodVariable(group, had.Path); has != nil && has.Revision != had.Revision {
-				paths[had.Path] = true
-			}
-		}
-	}
 }

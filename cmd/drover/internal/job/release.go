@@ -23,3 +23,12 @@ func ReadRelease(ctx context.Context, c *api.Client, j *api.JobView) (state.Rele
 	}
 	return state.InferRelease(j.Job, &text.Submission, state.Release{}), nil
 }
+
+// CurrentRelease returns the record of a job's current version.
+func CurrentRelease(ctx context.Context, c *api.Client, namespace, id string) (state.Release, error) {
+	view, _, err := c.Job(ctx, id, api.QueryOptions{Namespace: namespace})
+	if err != nil {
+		return state.Release{}, err
+	}
+	return ReadRelease(ctx, c, view)
+}

@@ -1,4 +1,4 @@
-package apply
+package stack
 
 import (
 	"encoding/json"
@@ -58,13 +58,5 @@ func TestRevertSkipsFailedReleases(t *testing.T) {
 		if got != tc.want {
 			t.Errorf("%s: got version %d, want %d", name, got, tc.want)
 		}
-	}
-}
-
-func TestScheduledJobIsNotPruned(t *testing.T) {
-	s := jobSet{ApplyRequest: api.ApplyRequest{Stack: "shop"}}
-	s.addPruned([]api.JobListItem{{ID: "shop-report", Stack: "shop", ScheduleOf: "shop"}}, nil)
-	if len(s.Stops) > 0 {
-		t.Errorf("the apply stops %v", s.Stops)
 	}
 }

@@ -1,4 +1,4 @@
-package apply
+package job
 
 import (
 	"bytes"
@@ -12,13 +12,12 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/job"
 )
 
-// monitorAll concurrently monitors jobs that were registered together, and prints their output one job at a time. It
+// MonitorAll concurrently monitors jobs that were registered together, and prints their output one job at a time. It
 // returns the first error in job order.
-func monitorAll(
-	ctx context.Context, a *cli.App, c *api.Client, f *job.MonitorOptions, jobs []api.JobRegisterResponse,
+func MonitorAll(
+	ctx context.Context, a *cli.App, c *api.Client, f *MonitorOptions, jobs []api.JobRegisterResponse,
 	started time.Time,
 ) error {
 	type monitor struct {
@@ -42,7 +41,7 @@ func monitorAll(
 	}
 	var firstErr error
 	for i, m := range all {
-		job.WriteRegistration(a.Out, &jobs[i])
+		WriteRegistration(a.Out, &jobs[i])
 		m.out.release(a.Out)
 		err := <-m.done
 		var exitCode cli.ExitCode
@@ -55,7 +54,7 @@ func monitorAll(
 	}
 
 	// The progress of the allocations names the versions of their jobs.
-	i := slices.IndexFunc(jobs, func(j api.JobRegisterResponse) bool { return j.Changed && job.IsRenumbered(&j) })
+	i := slices.IndexFunc(jobs, func(j api.JobRegisterResponse) bool { return j.Changed && IsRenumbered(&j) })
 	if i >= 0 && firstErr == nil {
 		fmt.Fprintf(a.Out, "Stack %q is at version %d.\n", jobs[i].Stack, jobs[i].StackVersion)
 	}

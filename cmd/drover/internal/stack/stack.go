@@ -1,4 +1,4 @@
-package apply
+package stack
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 )
 
-// NewStackCommand returns the `stack` command.
-func NewStackCommand(a *cli.App) *cobra.Command {
+// NewCommand returns the `stack` command.
+func NewCommand(a *cli.App) *cobra.Command {
 	return cli.SuggestFor(cli.NewGroupCommand("stack", "Manage stacks, which are named sets of jobs applied together",
 		"  drover apply -f shop/ --stack shop\n  drover stack status shop",
 		newStackList(a),
@@ -176,14 +176,14 @@ func revertStackData(ctx context.Context, a *cli.App, c *api.Client, f *job.Moni
 // monitorRevert prints what the revert of a stack has left out or stopped, and monitors its jobs.
 func monitorRevert(ctx context.Context, a *cli.App, c *api.Client, f *job.MonitorOptions, stack *api.StackView,
 	to uint64, resp *api.ApplyResponse, started time.Time) error {
-	if err := printStopped(a.Out, resp.Stopped); err != nil {
-		return err
+	for _, j := range resp.Stopped {
+		fmt.Fprintf(a.Out, "Stopping job %q.\n", j.ID)
 	}
 	if err := printUnreverted(ctx, a.Out, c, stack, to); err != nil {
 		fmt.Fprintln(a.Err, "Warning: cannot tell whether the stack's variables have changed:", err)
 	}
 	f.Pruned = resp.Stopped
-	return monitorAll(ctx, a, c, f, resp.Jobs, started)
+	return job.MonitorAll(ctx, a, c, f, resp.Jobs, started)
 }
 
 func completeStacks(a *cli.App) cobra.CompletionFunc {
