@@ -57,4 +57,8 @@ type PlannedSecret struct {
 	Changed []string `json:",omitempty"`
 	Removed []string `json:",omitempty"`
 	Kept    []string `json:",omitempty"` // items whose stored values stay, although the request differs
+
+	Uncompared bool     `json:",omitempty"` // the variable is kept, because the token may not compare it
+	Logins     []string `json:",omitempty"` // the registries that a pull secret logs its namespace in to
+	Warnings   []string `json:",omitempty"`
 }

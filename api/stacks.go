@@ -23,6 +23,8 @@ type ApplyRequest struct {
 
 	// Variables are written in the same step as the jobs. CheckApply ignores them.
 	Variables []ApplyVariable `json:",omitempty"`
+	// Secrets are compared with their variables, and written in that step too. With them, Jobs may be empty.
+	Secrets []ApplySecret `json:",omitempty"`
 
 	// Manifests is that of the JobConvertResponse, if the jobs come from Kubernetes manifests. Without it, CheckApply
 	// refuses converted jobs that have their source and lose restrictions; an empty one marks them as job files.
@@ -55,6 +57,14 @@ type ApplyVariable struct {
 	Items       map[string]string
 	ModifyIndex uint64 // must match the stored variable's; 0 means it must not exist
 	Merge       bool   `json:",omitempty"` // keep the stored items that Items lacks
+}
+
+// ApplySecret is a Kubernetes Secret of an ApplyRequest. New items are added to its variable. To change or remove
+// stored ones, or to keep them although they differ, the request needs Allow.
+type ApplySecret struct {
+	Namespace, Path string
+	Items           map[string]string
+	Decrypted       bool `json:",omitempty"` // its manifest was encrypted, so no chart has generated the values
 }
 
 // ApplyJob is a job of an ApplyRequest.

@@ -42,6 +42,8 @@ type JobConvertRequest struct {
 	Manifests string `json:",omitempty"` // YAML or JSON
 	Namespace string `json:",omitempty"` // of the objects that have none; by default the request's
 	Skip      string `json:",omitempty"` // objects (KIND/NAME) and fields to omit, separated by spaces
+	// SecretValues has the response include the values of the Secrets, for an ApplyRequest.
+	SecretValues bool `json:",omitempty"`
 }
 
 // JobConvertResponse has the job file for a Compose file in JobHCL, or those for manifests in Jobs.
@@ -64,11 +66,13 @@ type ConvertedJob struct {
 	JobHCL    string
 }
 
-// ConvertedSecret is the variable from which jobs read a Kubernetes Secret. Its values are neither stored nor returned.
+// ConvertedSecret is the variable from which jobs read a Kubernetes Secret. A conversion does not store it.
 type ConvertedSecret struct {
 	Namespace string
 	Path      string
 	Items     []string `json:",omitempty"` // sorted names
+
+	Values map[string]string `json:",omitempty"` // if the request has SecretValues
 }
 
 // ConversionNote describes a difference between the input of a conversion and its result.
