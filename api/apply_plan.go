@@ -59,6 +59,5 @@ type PlannedSecret struct {
 	Kept    []string `json:",omitempty"` // items whose stored values stay, although the request differs
 
 	Uncompared bool     `json:",omitempty"` // the variable is kept, because the token may not compare it
-	Logins     []string `json:",omitempty"` // the registries that a pull secret logs its namespace in to
 	Warnings   []string `json:",omitempty"`
 }

@@ -17,7 +17,8 @@ type ApplyRequest struct {
 	Namespace        string `json:",omitempty"` // namespace of the stack and all its jobs; empty means "default"
 	StackModifyIndex uint64 `json:",omitempty"` // must match the stored stack's; 0 means it must not exist
 
-	Allow Allow `json:",omitzero"`
+	Allow Allow     `json:",omitzero"`
+	Git   *GitApply `json:",omitempty"` // set by the run of a Git source
 
 	Preview ApplyPreview `json:",omitzero"` // only for CheckApply
 
@@ -29,6 +30,12 @@ type ApplyRequest struct {
 	// Manifests is that of the JobConvertResponse, if the jobs come from Kubernetes manifests. Without it, CheckApply
 	// refuses converted jobs that have their source and lose restrictions; an empty one marks them as job files.
 	Manifests *ManifestSet `json:",omitempty"`
+}
+
+// GitApply selects the rules and the hints for an apply that no user watches. It grants nothing that Allow does not.
+type GitApply struct {
+	// Directory is the name of the followed directory, if the Compose project is named after the stack instead.
+	Directory string `json:",omitempty"`
 }
 
 // ManifestSet describes converted Kubernetes manifests. The cluster refuses their jobs if the result would differ from
