@@ -61,6 +61,10 @@ type ProjectValues struct {
 
 	// KeepFiles names the volumes that keep their files although those of the checkout have changed; --keep-files.
 	KeepFiles []string `json:",omitempty"`
+	// BuildSources names the volumes whose paths contain the context of a build, so that they may hide its code.
+	BuildSources []string `json:",omitempty"`
+	// KnowsTraefik is set if the project has a Traefik service whose whole configuration was read.
+	KnowsTraefik bool `json:",omitempty"`
 
 	// Pins is what PinJobs returned for the job. A service whose tag it has resolved, or whose tag has no digest, keeps
 	// the build that it runs, unless Pull is set.
