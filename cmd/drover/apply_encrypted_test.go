@@ -92,6 +92,10 @@ func TestCiphertextReplacesNoValue(t *testing.T) {
 				h.saveAgeKey()
 				h.pipe("", apply, 0, "")
 				h.file("sops/age/keys.txt", "")
+				h.pipe("", apply, 0, "unchanged")
+				h.applyAsLeader(applycmd.GitRun{}, true, "unchanged")
+
+				h.shopFile(".env", sopsSample(t, "two.env"))
 				h.pipe("", apply, 1, "services would get ciphertext")
 				h.wantJobs("default/shop:0")
 			})

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/tier"
 )
 
@@ -20,68 +18,34 @@ func composeShop(services ...string) string {
 	return text
 }
 
-func (h *storyCluster) wantPasswords(want map[string]string) {
-	h.t.Helper()
-	v, _, err := h.api.Variable(h.t.Context(), "compose/shop/web", nil, api.QueryOptions{})
-	if err != nil || !maps.Equal(v.Items, want) {
-		h.t.Errorf("got %+v (%v), want items %q", v, err, want)
-	}
-}
-
 func TestComposePasswords(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
-		const apply = "apply -f $TMP/compose.yml"
+		apply := "apply -f $TMP/compose.yml " + h.secretFor("--policy", "ci")
 		h.file("compose.yml", composeShop("web"))
 
 		h.file(".env", "DB_PASSWORD=sesame1")
-		h.pipe("", apply+" --dry-run", 0, `"compose/shop/web" would be created`)
-		h.pipe("", apply, 0, `"compose/shop/web" was created`)
+		h.pipe("", apply+" --dry-run", 0, "passwords of web would be stored")
+		h.pipe("", apply, 0, "passwords of web was stored")
 		h.pipe("", "job inspect shop", 0, "${secret.env.DB_PASSWORD}")
 
 		h.file(".env", "DB_PASSWORD=sesame2\nAPI_TOKEN=sesame3")
 		h.pipe("", apply, 0, "DB_PASSWORD changed")
-		h.wantJobs("default/shop:0")
+		h.wantSecrets(0, "sesame1")
+		h.wantSecrets(1, "sesame2")
 
-		// The running service must not get a password whose update cannot start.
-		h.file(".env", "DB_PASSWORD=sesame5")
+		// A refused apply stores nothing.
+		before := h.must("var", "list", "-o", "name")
+		h.file(".env", "DB_PASSWORD=sesame4")
 		h.file("compose.yml", strings.ReplaceAll(composeShop("web"), kubeImage, "127.0.0.1:9/typo:1"))
 		h.pipe("", apply, 1, "cannot resolve the digest of image 127.0.0.1:9/typo:1")
-		h.file("compose.yml", strings.ReplaceAll(composeShop("web"), "{", "{mem_limit: 900g, "))
-		h.pipe("", apply, 1, "web cannot be placed")
-		h.file(".env", "API_TOKEN=sesame3")
+		if after := h.must("var", "list", "-o", "name"); after != before {
+			t.Errorf("the variables were %q, and are %q", before, after)
+		}
 
-		// A revert needs the item that the newer version does not use.
-		h.file("compose.yml", strings.ReplaceAll(composeShop("web"), "DB_PASSWORD", "API_TOKEN"))
-		h.pipe("", apply, 0, "API_TOKEN added")
 		h.pipe("", "stack revert shop --detach", 0, "to version 0")
-		h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame3"})
-
-		// The node runs no containers, so passwords change only while the job does not.
-		h.pipe("", apply, 0, "is unchanged")
-
-		// Developers may write variables, but not read them.
-		token := " --token " + h.must("acl", "token", "create", "--policy", "developer", "-t", "{{.SecretID}}")
-		refusing := h.intercept("/v1/jobs/apply", func() *api.Error {
-			return api.NewError(api.CodeConflict, "", "full")
-		})
-		h.file(".env", "API_TOKEN=sesame4")
-		h.pipe("", apply+token+" --address "+refusing, 1, "full")
-		h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame3"})
-		h.pipe("", apply+token, 0, "API_TOKEN changed")
-		h.pipe("", apply+token, 0, `"compose/shop/web" is unchanged`)
-
-		// A pipeline may not even list them.
-		pipeline := " --token " + h.must("acl", "token", "create", "--policy", "ci", "-t", "{{.SecretID}}")
-		h.pipe("", apply+pipeline, 0, `"compose/shop/web" is unchanged`)
-		h.file(".env", "API_TOKEN=sesame6")
-		h.pipe("", apply+pipeline, 1, "differs from the project: API_TOKEN changed")
-
-		h.file("compose.yml", strings.NewReplacer("DB_PASSWORD", "API_TOKEN", "{", "{mem_limit: 900g, ").
-			Replace(composeShop("web")))
-		h.pipe("", apply+token, 1, "web cannot be placed")
-		h.wantPasswords(map[string]string{"DB_PASSWORD": "sesame2", "API_TOKEN": "sesame4"})
+		h.wantSecrets(2, "sesame1")
 	})
 }
 

@@ -67,7 +67,7 @@ func TestSecretsArePartOfARelease(t *testing.T) {
 		h.wantSecrets(1, "key2 other2 pw2 token2")
 
 		h.file(".env", "PW=pw2\nOTHER=other2")
-		h.pipe("", apply, 1, "would empty secrets of web: TOKEN")
+		h.pipe("", apply, 0, "Kept from the previous release: TOKEN.")
 
 		h.pipe("", "stack revert shop --to 0 --detach", 0, "PGPASSWORD, PW, TOKEN changed")
 		h.wantSecrets(2, "key1 other1 pw1 token1")
@@ -76,30 +76,6 @@ func TestSecretsArePartOfARelease(t *testing.T) {
 		h.pipe("", "stack delete shop --yes", 0, "")
 		if left, _, err := h.api.Variables(t.Context(), api.QueryOptions{}); err != nil || len(left) > 0 {
 			t.Errorf("got the variables %+v (%v), want none", left, err)
-		}
-	})
-}
-
-func TestProjectBecomesAReleaseAndBack(t *testing.T) {
-	tier.Slow(t, "starts an agent and applies a project")
-	inVirtualTime(t, func(t *testing.T) {
-		h := newStoryCluster(t).ready().asDeveloper()
-		const apply = "apply -f $TMP/compose.yml"
-		const project = "name: shop\nservices:\n  web: {image: " + kubeImage + ", environment: [PW]"
-
-		for i, keys := range []string{"}", ", x-drover: {}}", "}"} {
-			h.file("compose.yml", project+keys)
-			if i > 0 {
-				h.file(".env", "PW=pw$UNSET")
-				h.pipe("", apply, 1, "would empty secrets of web: UNSET")
-			}
-
-			h.file(".env", fmt.Sprint("PW=pw", i%2))
-			h.pipe("", apply, 0, "")
-			h.wantSecrets(uint64(i), fmt.Sprint("pw", i%2))
-			if i > 0 {
-				h.wantSecrets(uint64(i-1), fmt.Sprint("pw", i-1))
-			}
 		}
 	})
 }

@@ -60,6 +60,7 @@ func TestStackDelete(t *testing.T) {
 
 		h.pipe("", "stack delete shop", 1, "volume shop_own, because volumes are deleted only with --volumes")
 		h.pipe("n\n", "stack delete --volumes shop", 1, "nothing was deleted")
+		h.must("var", "put", "compose/shop/db", "DB_PW=sesame") // as before level 8
 		developer := h.secretFor("--policy", "developer")
 		h.pipe("", "stack delete shop "+developer, 1, "variable compose/shop/db, because the token may not purge it")
 		h.pipe("", "stack delete --yes --volumes shop "+h.secretFor("--policy", "deployer"), 1, "volume:write")
@@ -88,7 +89,7 @@ func TestStackDelete(t *testing.T) {
 		h.pipe("", "stack delete --yes shop", 1, "not found")
 
 		team := h.secretFor("--policy", "developer@staging")
-		h.pipe("", "stack delete --yes --volumes --namespace staging shop "+team, 0, "variable compose/shop/db\n")
+		h.pipe("", "stack delete --yes --volumes --namespace staging shop "+team, 0, "variable nomad/jobs/shop/env-file/")
 		h.wantJobs("default/blog:1")
 	})
 }

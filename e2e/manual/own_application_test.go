@@ -107,13 +107,13 @@ func ownApplication(l *lab, _ section) {
 	deployDirectory(m)
 }
 
-// releaseFromCI runs the script of deploy-from-ci.md in a checkout without env files, with a new secret key.
+// releaseFromCI runs the command of deploy-from-ci.md in a checkout without env files, after a change of the secret key.
 func releaseFromCI(m *machine) {
-	m.follow(readSection(m.lab.t, appWorkflow)...)
 	token := tokenSecret.FindStringSubmatch(m.sh("drover acl token create --name pipeline --policy ci"))[1]
+	m.sh("echo rotated | drover job env set notes SECRET_KEY=-")
 
 	m.sh(`(export DROVER_ADDR=https://10.0.0.1:4646 DROVER_CACERT="$(drover operator ca cert)" DROVER_TOKEN=` + token +
-		` APP_ENV=SECRET_KEY=rotated DB_ENV=$(cat db.env); rm *.env; sh release.sh)`)
+		`; rm *.env; drover apply -f . --wait --timeout 20m)`)
 	m.shows(`drover exec --task worker notes -- sh -c 'echo $SECRET_KEY'`, "^rotated$")
 }
 

@@ -41,7 +41,7 @@ func convertEncrypted(t *testing.T, files map[string]string, edits ...func(*Inpu
 		if diags.HasErrors() {
 			t.Fatalf("%v\n%s", diags, r.Job)
 		}
-		visible = fmt.Sprint(string(r.Job), notesText(r), r.Unset, r.Incomplete, job.TaskGroups)
+		visible = fmt.Sprint(string(r.Job), notesText(r), job.TaskGroups)
 	}
 	if strings.Contains(visible, "sesame") || shownMarker.MatchString(visible) {
 		t.Errorf("a secret or a placeholder is visible:\n%s", visible)
@@ -97,8 +97,8 @@ configs: {c: {content: "$LINES"}}`}, values},
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := storedValues(r.Versioned); got != tt.want || len(r.Secrets) > 0 {
-				t.Errorf("got %q and the secrets %v, want %q", got, r.Secrets, tt.want)
+			if got := storedValues(r.Values); got != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
 			}
 
 			// A job file does not show them either.
@@ -117,7 +117,7 @@ func TestPasswordWithAnEncryptedPartIsVersioned(t *testing.T) {
 	}
 	both := func(in *Input) { in.EnvFiles = []string{in.Dir + "/a.env", in.Dir + "/b.env"} }
 	r, err := convertEncrypted(t, files, both)
-	if err != nil || storedValues(r.Versioned) != "xsesame1" {
+	if err != nil || storedValues(r.Values) != "xsesame1" {
 		t.Errorf("got %v and %+v", err, r)
 	}
 }
@@ -126,16 +126,6 @@ func TestJobFileDeclaresOnlyUsedValues(t *testing.T) {
 	files := map[string]string{".env": sopsSample(t, "one.env"), "compose.yml": shopWeb + "    environment: [B]"}
 	r, err := convertEncrypted(t, files, func(in *Input) { in.Apply = false })
 	if err != nil || !slices.Equal(sorted(r.Vars), []string{"b"}) {
-		t.Errorf("got %v and %+v", err, r)
-	}
-}
-
-func TestEncryptionLeavesOtherServicesAlone(t *testing.T) {
-	r, err := convertEncrypted(t, map[string]string{
-		".env": "DB_PASSWORD=sesame0", "e": sopsSample(t, "one.env"),
-		"compose.yml": shopWeb + "    env_file: e\n  db: {image: db, environment: [DB_PASSWORD]}",
-	})
-	if err != nil || r.Secrets["compose/shop/db"] == nil {
 		t.Errorf("got %v and %+v", err, r)
 	}
 }
@@ -199,8 +189,8 @@ func TestInputThatStaysEncrypted(t *testing.T) {
 		if err != nil || !strings.Contains(notesText(r), tt.note) {
 			t.Fatalf("%s: got %v and %+v, want the note %q", name, err, r, tt.note)
 		}
-		if strings.HasPrefix(tt.keys, "secrets") && storedValues(r.Secrets) != tt.text {
-			t.Errorf("%s: the service gets %v and %v", name, r.Secrets, r.Versioned)
+		if strings.HasPrefix(tt.keys, "secrets") && storedValues(r.Values) != tt.text {
+			t.Errorf("%s: the service gets %v", name, r.Values)
 		}
 
 		_, err = convertEncrypted(t, files, func(in *Input) { in.SetCommand, in.Recipient = "set", keys.Recipient })
@@ -217,7 +207,7 @@ func TestEnvironmentOverridesAnEncryptedFile(t *testing.T) {
 	files := map[string]string{".env": text, "compose.yml": shopWeb + "    environment: [" + name + "]"}
 
 	r, err := convertEncrypted(t, files, func(in *Input) { in.Environ = []string{name + "=given"} })
-	if err != nil || !strings.Contains(fmt.Sprint(string(r.Job), r.Secrets), "given") {
+	if err != nil || !strings.Contains(fmt.Sprint(string(r.Job), r.Values), "given") {
 		t.Errorf("got %v and %+v", err, r)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/compose-spec/compose-go/v2/types"
 )
 
 func TestEveryValueOfAnEnvFileIsStored(t *testing.T) {
@@ -13,9 +15,8 @@ func TestEveryValueOfAnEnvFileIsStored(t *testing.T) {
 			"compose.yml": shopWeb + "    env_file: .env\n    secrets: [a]\nsecrets: {a: {environment: PAT}}",
 		})
 
-		const want = "map[compose/shop/secrets/a:map[value:sesame\u00e9]] " +
-			"[map[HOOK:https://chat/sesame PAT:sesame\u00e9]]"
-		got := fmt.Sprint(r.Secrets, versionedItems(r))
+		const want = "map[value:sesame\u00e9] map[HOOK:https://chat/sesame PAT:sesame\u00e9]"
+		got := fmt.Sprint(itemsOf(r, "secret", "a"), itemsOf(r, envFileLabel, "web"))
 		if value, set := task.Env["EMPTY"]; got != want || !set || value != "" {
 			t.Errorf("%q: got %v and %v", saved, got, task.Env)
 		}
@@ -33,20 +34,6 @@ func TestVisibleValuesAreNamed(t *testing.T) {
 	}
 }
 
-func TestGapsAreRecorded(t *testing.T) {
-	r, _ := appliedTask(t, map[string]string{
-		".env":    "BUILT=x$U1\nWHOLE=x\n",
-		"web.env": "A=x${U2}\nB=${U3:-default}\nC=$BUILT\nU4\nD=$WHOLE\nE=$U5\n",
-		"compose.yml": shopWeb + "    env_file: web.env\n" +
-			`    environment: [E=e, F=$U6, U7, G=$BUILT, BUILT, "H=${U8:-}", "I=${U9:-default}"]`,
-	})
-
-	const want = "map[A:U2 BUILT:U1 C:U1 F:U6 G:U1 H:U8 U4:U4 U7:U7] map[BUILT:U1 U6:U6 U8:U8]"
-	if got := fmt.Sprint(r.Incomplete["web"], r.Unset); got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
 func TestEnvFilesOfIncludedProjects(t *testing.T) {
 	for _, saved := range savedEnv("PIN=sesame\u00e9\nTAG=2\n") {
 		for _, entry := range []string{"web/compose.yml", "{path: [web/compose.yml], env_file: web/.env}"} {
@@ -55,8 +42,8 @@ func TestEnvFilesOfIncludedProjects(t *testing.T) {
 				"web/compose.yml": "services: {web: {image: 'app:$TAG', secrets: [a]}}\n" +
 					"secrets: {a: {environment: PIN}}",
 			})
-			if task.Config["image"] != "app:2" || r.Secrets["compose/shop/secrets/a"]["value"] != "sesame\u00e9" {
-				t.Errorf("%q: got %v and %v", saved, task.Config["image"], r.Secrets)
+			if task.Config["image"] != "app:2" || itemsOf(r, "secret", "a")["value"] != "sesame\u00e9" {
+				t.Errorf("%q: got %v and %v", saved, task.Config["image"], r.Values)
 			}
 		}
 	}
@@ -76,17 +63,17 @@ func TestEnvFileValuesAreVersioned(t *testing.T) {
 		"compose.yml": shopWeb + "    env_file: web.env\n    environment: [OWN=a, DB_PASSWORD]",
 	})
 
-	const want = "[map[A_TOKEN:sesame2 MODE:sesame3]] map[compose/shop/web:map[DB_PASSWORD:sesame1]] a"
-	if got := fmt.Sprint(versionedItems(r), " ", r.Secrets, " ", task.Env["OWN"]); got != want {
+	const want = "map[A_TOKEN:sesame2 MODE:sesame3] map[DB_PASSWORD:sesame1] a"
+	got := fmt.Sprint(itemsOf(r, envFileLabel, "web"), itemsOf(r, secretLabel, "web"), " ", task.Env["OWN"])
+	if got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
-func versionedItems(r *Result) (all []map[string]string) {
-	for _, path := range sorted(r.Versioned) {
-		all = append(all, r.Versioned[path])
-	}
-	return all
+// itemsOf returns the items of a service's or a secret's variable.
+func itemsOf(r *Result, kind, name string) map[string]string {
+	c := converter{project: &types.Project{Name: r.Name}}
+	return r.Values[c.versionedPath(kind, name)]
 }
 
 // savedEnv returns a text as various editors save it.

@@ -87,7 +87,14 @@ func (v *variables) keptValue(kept api.Input) string {
 	if !api.HasReference(replacePasswords(kept.Name, plain, func(string) string { return "" })) {
 		return plain
 	}
-	return withItems(v.mark)
+
+	return withItems(func(name, reference string) string {
+		// The value was built from a password that has changed since, and must not take its name.
+		if part, found := v.kept[inputKey{state.InputVariable, name}]; found && part.Items[name] != reference {
+			name = kept.Name
+		}
+		return v.mark(name, reference)
+	})
 }
 
 // keptFrom returns the kept variables that a file has set, and records that as their source.

@@ -16,9 +16,8 @@ func TestPrivateKeysAreStored(t *testing.T) {
 			"    configs: [wg]\nconfigs: {wg: {file: wg0.conf}}",
 	})
 
-	if len(r.Secrets) > 0 || len(r.Versioned) != 2 || len(task.VolumeMounts) != 1 {
-		t.Errorf("got %v, %v and %+v, want two versioned keys, and a volume for the large file", r.Secrets, r.Versioned,
-			task.VolumeMounts)
+	if len(r.Values) != 2 || len(task.VolumeMounts) != 1 {
+		t.Errorf("got %v and %+v, want two keys, and a volume for the large file", r.Values, task.VolumeMounts)
 	}
 }
 
@@ -31,8 +30,8 @@ func TestCheckoutDoesNotReplaceCertificateStore(t *testing.T) {
 				"conf/acme.json": content, "conf/traefik.yml": "a",
 				"compose.yml": shopWeb + "    volumes: [" + mounts + "]",
 			})
-			if len(r.Secrets)+len(r.Versioned) > 0 || len(r.Fills) != 1 || r.Fills[0].InJob {
-				t.Errorf("%s: got %v and %+v, want only a copy", mounts, r.Secrets, r.Fills)
+			if len(r.Values) > 0 || len(r.Fills) != 1 || r.Fills[0].InJob {
+				t.Errorf("%s: got %v and %+v, want only a copy", mounts, r.Values, r.Fills)
 			}
 			return string(r.Job)
 		}

@@ -55,8 +55,10 @@ func (in Input) environment(v *variables) (types.Mapping, error) {
 func (v *variables) withKeptShell(fromFiles types.Mapping) types.Mapping {
 	env := v.environ.Clone()
 	for name, value := range fromFiles {
-		_, isSet := env[name]
-		if kept, found := v.keptFromShell(name); found && !isSet && v.outranks(name, v.sources[name], value) {
+		if _, isSet := env[name]; isSet || !v.outranks(name, v.sources[name], value) {
+			continue
+		}
+		if kept, found := v.keptFromShell(name); found {
 			env[name] = kept
 		}
 	}

@@ -2,7 +2,6 @@ package compose
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -75,10 +74,10 @@ func TestPasswordsAreStored(t *testing.T) {
 `})
 
 	for name, value := range task.Env {
-		for item, secret := range r.Secrets["compose/shop/web"] {
+		for item, secret := range itemsOf(r, secretLabel, "web") {
 			value = strings.ReplaceAll(value, "${secret.env."+item+"}", "<"+secret+">")
 		}
-		for item, secret := range versionedItems(r)[0] {
+		for item, secret := range itemsOf(r, envFileLabel, "web") {
 			value = strings.ReplaceAll(value, "${secret.env_file."+item+"}", "<"+secret+">")
 		}
 		task.Env[name] = value
@@ -93,10 +92,10 @@ func TestPasswordsAreStored(t *testing.T) {
 		}
 	}
 
-	if diff := cmp.Diff(map[string]string{"DB_PASSWORD": "/sesame $1"}, r.Secrets["compose/shop/db"]); diff != "" {
+	if diff := cmp.Diff(map[string]string{"DB_PASSWORD": "/sesame $1"}, itemsOf(r, secretLabel, "db")); diff != "" {
 		t.Errorf("variable of db (-want +got):\n%s", diff)
 	}
-	if strings.Contains(fmt.Sprint(r.Secrets, r.Versioned), "sesame5") {
+	if strings.Contains(fmt.Sprint(r.Values), "sesame5") {
 		t.Error("a secret that no task uses is stored")
 	}
 }
@@ -113,10 +112,9 @@ secrets: {text: {file: text}, binary: {file: binary}, empty: {file: empty}, pin:
 configs: {inline: {content: "{{ [${DB_PASSWORD}] }}"}}
 `})
 
-	maps.Copy(r.Secrets, r.Versioned)
 	read := func(_ string, args ...string) (any, error) {
 		path := args[0]
-		return &templates.Variable{Path: path, Items: r.Secrets[path]}, nil
+		return &templates.Variable{Path: path, Items: r.Values[path]}, nil
 	}
 	got := map[string]string{}
 	for _, f := range task.Templates {
@@ -187,7 +185,7 @@ func TestSecretsAreSplitLikeOtherValues(t *testing.T) {
 		})
 
 		got := strings.ReplaceAll(fmt.Sprint(task.Config["args"]), " ", "|")
-		for name, value := range r.Secrets["compose/shop/web"] {
+		for name, value := range itemsOf(r, secretLabel, "web") {
 			got = strings.ReplaceAll(got, "${secret.env."+name+"}", value)
 		}
 		if got != want {
@@ -212,8 +210,8 @@ func TestOtherSourcesOfSecrets(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if r, _ := appliedTask(t, files); !strings.Contains(fmt.Sprint(r.Secrets, r.Versioned), "sesame") {
-				t.Errorf("got %v", r.Secrets)
+			if r, _ := appliedTask(t, files); !strings.Contains(fmt.Sprint(r.Values), "sesame") {
+				t.Errorf("got %v", r.Values)
 			}
 		})
 	}

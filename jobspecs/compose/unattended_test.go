@@ -50,7 +50,7 @@ func TestUnattendedStoresItsEnvironment(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if got, want := storedValues(r.Secrets), "http://sesame/|sesame|xsesame"; got != want {
+	if got, want := storedValues(r.Values), "http://sesame/|sesame|xsesame"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if notes := notesText(r); !strings.Contains(notes, "the values of PORT, TAG are visible") {

@@ -1,0 +1,349 @@
+package inputs
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/jobspecs/compose"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
+)
+
+// checkout is a directory with a project. Git ignores the files whose names lack "compose.yml" and "public".
+type checkout struct {
+	t        *testing.T
+	dir      string
+	shell    []string
+	envFiles []string
+	noLocal  bool
+	fromGit  bool
+	allow    api.Allow
+}
+
+func newCheckout(t *testing.T, files ...string) *checkout {
+	c := &checkout{t: t, dir: filepath.Join(t.TempDir(), "shop")}
+	c.write(files...)
+	return c
+}
+
+// write takes pairs of a name and a text.
+func (c *checkout) write(files ...string) {
+	for pair := range slices.Chunk(files, 2) {
+		name := filepath.Join(c.dir, pair[0])
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(pair[1]), 0o600)); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// deployed is a job with its secrets.
+type deployed struct {
+	Job    string
+	Values map[string]map[string]string
+}
+
+func (d deployed) String() string { return fmt.Sprint(d.Job, d.Values) }
+
+// apply converts the project with what the cluster keeps, and merges its inputs like the leader.
+func (c *checkout) apply(cluster *Kept) (deployed, error) {
+	in := compose.Input{
+		Dir: c.dir, JobDir: c.dir, Apply: true, Environ: c.shell, Kept: cluster.Masked(), NoLocal: c.noLocal,
+		Tracking: func(path string) compose.Tracking {
+			if name := filepath.Base(path); name == "compose.yml" || strings.Contains(name, "public") {
+				return compose.Tracked
+			}
+			return compose.Ignored
+		},
+	}
+	if c.fromGit {
+		in.SetCommand = "set"
+	}
+	for _, name := range c.envFiles {
+		in.EnvFiles = append(in.EnvFiles, filepath.Join(c.dir, name))
+	}
+	in.KeptEnvFiles = in.EnvFiles
+	for _, name := range []string{"compose.yml", "override.yml", "public.yml"} {
+		if text, err := os.ReadFile(filepath.Join(c.dir, name)); err == nil {
+			in.Files = append(in.Files, compose.Source{Name: filepath.Join(c.dir, name), Text: text})
+		}
+	}
+	if shown := fmt.Sprint(in.Kept); strings.Contains(shown, "sesame") {
+		c.t.Errorf("a client is shown a secret: %s", shown)
+	}
+
+	r, err := compose.Convert(c.t.Context(), in)
+	if err != nil {
+		return deployed{}, err
+	}
+	if strings.Contains(string(r.Job), "sesame") || api.HasReference(string(r.Job)) {
+		c.t.Errorf("the job shows a secret or a reference:\n%s", r.Job)
+	}
+
+	request := &api.ProjectValues{Inputs: r.Inputs, Values: r.Values}
+	if err := cluster.Resolve(request); err != nil {
+		return deployed{}, err
+	}
+	from := Checkout{Project: state.Project{Path: c.dir}, Allow: c.allow}
+	return deployed{string(r.Job), r.Values}, cluster.Merge(request.Inputs, from, len(cluster.inputs) > 0)
+}
+
+func (c *checkout) mustApply(cluster *Kept) deployed {
+	c.t.Helper()
+	d, err := c.apply(cluster)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return d
+}
+
+func (c *checkout) wantSame(cluster *Kept, want deployed) {
+	c.t.Helper()
+	if diff := cmp.Diff(want, c.mustApply(cluster)); diff != "" {
+		c.t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func (c *checkout) wantValue(cluster *Kept, want string) {
+	c.t.Helper()
+	if got := c.mustApply(cluster).String(); !strings.Contains(got, want) {
+		c.t.Errorf("want %s in:\n%s", want, got)
+	}
+}
+
+func (c *checkout) wantRefusal(cluster *Kept, code cause.Code, text string) {
+	c.t.Helper()
+	before := slices.Clone(cluster.inputs)
+	_, err := c.apply(cluster)
+	if e, ok := errors.AsType[*api.Error](err); !ok || e.Cause != code || !strings.Contains(e.Error(), text) {
+		c.t.Errorf("got %v, want %s with %q", err, code, text)
+	}
+	if diff := cmp.Diff(before, cluster.inputs); diff != "" || strings.Contains(fmt.Sprint(err), "sesame") {
+		c.t.Errorf("the refusal %v shows or changes a secret:\n%s", err, diff)
+	}
+}
+
+func service(keys string) string {
+	return "services:\n  web:\n    image: app:${TAG:-1}\n    " + keys + "\n"
+}
+
+// generatedProject uses each variable in a random way.
+func generatedProject(r *rand.Rand) string {
+	forms := []string{"%s", "%[1]s=$%[1]s", "X_%[1]s=${%[1]s:-dev}", "Y_%[1]s=a-${%[1]s:?}-b", "Z_%[1]s=db://u:$%[1]s@db"}
+
+	var text strings.Builder
+	text.WriteString("services:\n")
+	for _, name := range []string{"web", "db"} {
+		var env []string
+		for _, variable := range strings.Fields("DB_PASSWORD API_TOKEN DB_URL LOGIN MODE DB_NAME") {
+			if r.IntN(3) > 0 {
+				env = append(env, fmt.Sprintf("%q", fmt.Sprintf(forms[r.IntN(len(forms))], variable)))
+			}
+		}
+		fmt.Fprintf(&text, "  %s:\n    image: app:${TAG:-1}\n    environment: [%s]\n", name, strings.Join(env, ", "))
+
+		for _, keys := range []string{
+			"env_file: [public.env, app.env, {path: extra.env, required: false}]", "command: serve $DB_PASSWORD $MODE",
+			"healthcheck: {test: ping $API_TOKEN}", "secrets: [key, pin]", "configs: [inline, passed]", "cpus: ${CPUS:-1}",
+		} {
+			if r.IntN(2) > 0 {
+				text.WriteString("    " + keys + "\n")
+			}
+		}
+	}
+	text.WriteString("secrets: {key: {file: key}, pin: {environment: HIDDEN}}\n" +
+		"configs: {inline: {content: 'token $API_TOKEN'}, passed: {environment: HIDDEN}}\n")
+	return text.String()
+}
+
+func TestCleanCloneChangesNothing(t *testing.T) {
+	for seed := range uint64(30) {
+		r, cluster := rand.New(rand.NewPCG(seed, 1)), &Kept{key: []byte("key")}
+		owner, clone := newCheckout(t), newCheckout(t)
+		owner.allow.Secrets = true // it moves secrets between its shell and its file
+
+		for edit := range 3 {
+			project := generatedProject(r)
+			for _, c := range []*checkout{owner, clone} {
+				c.write("compose.yml", project, "public.env", "LEVEL=info\nBUILT=x${HIDDEN}\nLEVEL2=$LEVEL")
+			}
+
+			n := fmt.Sprint(r.IntN(3))
+			values := map[string]string{
+				"DB_PASSWORD": "sesame-pw" + n, "API_TOKEN": "sesame-token", "DB_URL": "pg://bob:sesame-url" + n + "@db",
+				"HIDDEN": "sesame-pin" + n, "MODE": "live" + n, "DB_NAME": "shop", "TAG": "2", "CPUS": "0.5",
+			}
+			file := ""
+			owner.shell = nil
+			for _, name := range slices.Sorted(maps.Keys(values)) {
+				if r.IntN(4) == 0 {
+					owner.shell = append(owner.shell, name+"="+values[name])
+				} else {
+					file += name + "=" + values[name] + "\n"
+				}
+			}
+			owner.write(".env", file+"LOGIN=bob/${DB_PASSWORD}", "key", "sesame\xff"+n,
+				"app.env", "PAYMENT_KEY=sesame-pay"+n+"\nEMPTY=\nCOPY=${DB_PASSWORD}\nLEVEL=sesame-level")
+
+			want := owner.mustApply(cluster)
+			clone.wantSame(cluster, want)
+			clone.wantSame(cluster, want)
+			owner.wantSame(cluster, want)
+
+			owner.noLocal = true
+			owner.wantSame(cluster, want)
+			owner.noLocal = false
+			if t.Failed() {
+				t.Fatalf("seed %d, edit %d:\n%s\n%q\n%s", seed, edit, project, owner.shell, file)
+			}
+		}
+	}
+}
+
+func TestOnlyAHolderEditsALocalFile(t *testing.T) {
+	project := service("environment: [DB_PASSWORD, 'DEBUG=${DEBUG:-0}']\n    secrets: [key]\n"+
+		"    env_file: [app.env, {path: extra.env, required: false}]") + "secrets: {key: {file: key}}"
+	live := []string{"compose.yml", project, ".env", "DB_PASSWORD=sesame1", "app.env", "A=sesame2", "key", "sesame3"}
+
+	for _, c := range []struct{ file, text, named string }{
+		{".env", "DB_PASSWORD=dev", ".env (DB_PASSWORD)"}, {".env", "DB_PASSWORD=", ".env (DB_PASSWORD)"},
+		{".env", "DEBUG=1", ".env (DEBUG)"}, {"app.env", "", "app.env"}, {"key", "dev", "key"},
+		{"extra.env", "A=dev", "extra.env"}, {"override.yml", "services: {web: {user: dev}}", "override.yml"},
+	} {
+		cluster := &Kept{}
+		owner, colleague := newCheckout(t, live...), newCheckout(t, "compose.yml", project)
+		want := owner.mustApply(cluster)
+		colleague.wantSame(cluster, want)
+
+		colleague.write(c.file, c.text)
+		colleague.allow.Removals = true
+		colleague.wantRefusal(cluster, cause.LocalDiffers, c.named)
+		colleague.allow.Secrets = true
+		if colleague.mustApply(cluster).String() == want.String() {
+			t.Errorf("%s: --update-secrets has changed nothing", c.file)
+		}
+	}
+
+	cluster := &Kept{}
+	owner, copied := newCheckout(t, live...), newCheckout(t, live...)
+	copied.wantSame(cluster, owner.mustApply(cluster))
+	copied.write(".env", "DB_PASSWORD=sesame4\nDEBUG=1")
+	copied.wantValue(cluster, "sesame4")
+	owner.wantRefusal(cluster, cause.LocalDiffers, "DB_PASSWORD")
+
+	owner.write(".env", "")
+	owner.shell = []string{"DB_PASSWORD=dev"}
+	owner.wantRefusal(cluster, cause.LocalDiffers, "the shell (DB_PASSWORD)")
+}
+
+func TestPublicDefaultDoesNotReplaceAKeptValue(t *testing.T) {
+	project := service("environment: [DB_PASSWORD]")
+	for _, defaults := range []string{"DB_PASSWORD=dev\nTAG=3", "DB_PASSWORD=${DB_PASSWORD:-dev}\nTAG=${TAG:-3}"} {
+		for _, from := range []string{"shell", "file", "cluster"} {
+			cluster, files := &Kept{}, []string{"compose.yml", project, "public.env", defaults}
+			owner, clone := newCheckout(t, files...), newCheckout(t, files...)
+			owner.envFiles, owner.fromGit = []string{"public.env"}, from == "cluster"
+			if from == "file" {
+				owner.envFiles = append(owner.envFiles, "live.env")
+				owner.write("live.env", "DB_PASSWORD=sesame\nTAG=2")
+			} else {
+				owner.shell = []string{"DB_PASSWORD=sesame", "TAG=2"}
+			}
+
+			clone.envFiles, clone.fromGit = owner.envFiles, owner.fromGit
+			want := owner.mustApply(cluster)
+			clone.wantSame(cluster, want)
+			clone.wantSame(cluster, want)
+
+			// An edit of a default that is no secret ends the value from a shell.
+			if clone.write("public.env", "DB_PASSWORD=other\nTAG=4"); from != "file" {
+				clone.wantValue(cluster, "app:4")
+			}
+			clone.wantValue(cluster, "sesame")
+		}
+	}
+}
+
+func TestForgottenExportIsNoEdit(t *testing.T) {
+	cluster := &Kept{}
+	owner := newCheckout(t, "compose.yml", service("environment: [DB_PASSWORD]"), ".env", "DB_PASSWORD=dev")
+	owner.shell = []string{"DB_PASSWORD=sesame"}
+	owner.mustApply(cluster)
+
+	owner.shell = nil
+	owner.wantRefusal(cluster, cause.LocalDiffers, "DB_PASSWORD")
+}
+
+func TestUnusedSecretStaysKept(t *testing.T) {
+	cluster, uses := &Kept{}, service("environment: ['KEY=${API_KEY:-dev}']")
+	want := newCheckout(t, "compose.yml", uses, ".env", "API_KEY=sesame").mustApply(cluster)
+
+	clone := newCheckout(t, "compose.yml", service(""))
+	clone.allow.Removals = true
+	clone.mustApply(cluster)
+	clone.write("compose.yml", uses)
+	clone.wantSame(cluster, want)
+}
+
+func TestMissingOverrideFile(t *testing.T) {
+	const override = "services: {web: {user: app}}"
+	cluster := &Kept{}
+	owner := newCheckout(t, "compose.yml", service(""), "override.yml", override, "public.yml", override)
+	owner.mustApply(cluster)
+
+	clone := newCheckout(t, "compose.yml", service(""), "public.yml", override)
+	clone.allow.Removals = true
+	clone.wantRefusal(cluster, cause.InputMissing, "override.yml")
+
+	for _, name := range []string{"override.yml", "public.yml"} {
+		if err := os.Remove(filepath.Join(owner.dir, name)); err != nil {
+			t.Fatal(err)
+		}
+		owner.allow.Removals = false
+		owner.wantRefusal(cluster, cause.InputMissing, name)
+		owner.allow.Removals = true
+		owner.mustApply(cluster)
+	}
+}
+
+func TestIncludedProjects(t *testing.T) {
+	const part = "services: {%s: {image: app, environment: {A: '${DB_PASSWORD:-dev}'}}}"
+	files := []string{
+		"compose.yml", "include: [a/compose.yml]", "a/compose.yml", fmt.Sprintf(part, "a"),
+		"b/compose.yml", fmt.Sprintf(part, "b"),
+	}
+	cluster, owner, clone := &Kept{}, newCheckout(t, files...), newCheckout(t, files...)
+	owner.write("a/.env", "DB_PASSWORD=sesame1", "b/.env", "DB_PASSWORD=sesame2")
+	clone.wantSame(cluster, owner.mustApply(cluster))
+
+	owner.write("a/.env", "DB_PASSWORD=sesame3")
+	owner.wantValue(cluster, "sesame3")
+
+	// One name cannot keep two values.
+	for _, c := range []*checkout{owner, clone} {
+		c.write("compose.yml", "include: [a/compose.yml, b/compose.yml]")
+	}
+	owner.mustApply(cluster)
+	if _, err := clone.apply(cluster); !strings.Contains(fmt.Sprint(err), "had different values") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestReferenceOfAnotherProjectIsNotResolved(t *testing.T) {
+	secret := []api.Input{{Items: map[string]string{"A": "sesame"}}}
+	own, other := &Kept{inputs: secret, key: []byte("own")}, &Kept{inputs: secret, key: []byte("other")}
+
+	request := &api.ProjectValues{Values: map[string]map[string]string{"new": other.Masked()[0].Items}}
+	if e, ok := errors.AsType[*api.Error](own.Resolve(request)); !ok || e.Cause != cause.IndexMismatch {
+		t.Errorf("got %v and %v", e, request.Values)
+	}
+}
