@@ -110,8 +110,11 @@ func convertManifests(ctx context.Context, req *api.JobConvertRequest) (*api.Job
 		out.Jobs = append(out.Jobs, api.ConvertedJob{Namespace: j.Namespace, Name: j.Name, JobHCL: string(j.HCL)})
 	}
 	for _, v := range c.Result.Variables {
-		out.Secrets = append(out.Secrets,
-			api.ConvertedSecret{Namespace: v.Namespace, Path: v.Path, Items: slices.Sorted(maps.Keys(v.Items))})
+		secret := api.ConvertedSecret{Namespace: v.Namespace, Path: v.Path, Items: slices.Sorted(maps.Keys(v.Items))}
+		if req.SecretValues {
+			secret.Values = v.Items
+		}
+		out.Secrets = append(out.Secrets, secret)
 	}
 	for _, n := range c.Result.Notes {
 		out.Notes = append(out.Notes, api.ConversionNote{At: n.At, Text: n.Text, Commands: n.Run})

@@ -33,7 +33,7 @@ func (s *Server) describeOwn(ctx context.Context, snap *state.Snapshot, job *sta
 
 // describeApplied is describeImages for the jobs of an apply request. It adds the warnings to their notes.
 func (c *call) describeApplied(req *applyEnvelope, jobs []*state.Job, notes []jobNotes) error {
-	var pending []api.Variable
+	pending := req.secrets.changed
 	for _, v := range req.Variables {
 		name := api.VariableMetadata{Namespace: v.Namespace, Path: v.Path}
 		pending = append(pending, api.Variable{VariableMetadata: name, Items: v.Items})

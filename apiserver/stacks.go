@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply"
-	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
@@ -41,8 +40,11 @@ type applyEnvelope struct {
 	Allow            api.Allow
 	Preview          api.ApplyPreview
 	Variables        []api.ApplyVariable
+	Secrets          []api.ApplySecret
+	Git              *api.GitApply
 	Manifests        *origin.Manifests
 
+	secrets     boundSecrets
 	undescribed []*state.Job // the conversions among Jobs, if Manifests is missing
 	isCheck     bool         // the request is for checkApply
 }
@@ -83,7 +85,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		RequestID: c.requestID, Stops: req.Stops, Stack: req.Stack, Time: c.s.b.Now(),
 		Namespace: cmp.Or(req.Namespace, api.DefaultNamespace), StackModifyIndex: req.StackModifyIndex,
 	}
-	if err := errs.First(c.checkTouchedNamespaces(cmd), apply.CheckStops(snap, req.Stack, req.Stops)); err != nil {
+	if err := c.checkScope(snap, cmd); err != nil {
 		return cmd, nil, err
 	}
 	var size state.ApplySize
@@ -120,7 +122,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), kept.pins, values.plan})
 	}
 
-	if err := c.describeApplied(req, jobsOf(cmd), notes); err != nil {
+	if err := c.completeSet(snap, req, &cmd, notes); err != nil {
 		return cmd, nil, err
 	}
 	apply.ResolveHooks(snap, jobsOf(cmd), req.Stack)
@@ -162,12 +164,20 @@ func (c *call) checkTouchedNamespaces(cmd state.ApplyJobs) error {
 }
 
 func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
+	if req.hasOnlySecrets() {
+		return c.applyOnlySecrets(req)
+	}
+
 	cmd, notes, err := c.parseApply(req)
 	if err != nil {
 		return nil, err
 	}
 	if cmd.Source, err = c.sourceApply(cmd); err != nil {
 		return nil, err
+	}
+	var missing []state.Prerequisite
+	if req.Manifests != nil || slices.ContainsFunc(req.Jobs, func(a appliedJSON) bool { return a.Project != nil }) {
+		missing = c.missingFor(withVariables(c.s.b.State.Snapshot(), cmd), req, jobsOf(cmd))
 	}
 	if err := c.checkBeforeClaims(cmd); err != nil {
 		return nil, applyError(err)
@@ -195,6 +205,7 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	}
 	out := c.applyResponse(jobs)
 	c.pruneValues(cmd)
+	out.Plan.Secrets, out.Plan.Prerequisites = req.secrets.plan, missing
 	for i := range out.Jobs {
 		out.Plan.Secrets = append(out.Plan.Secrets, notes[i].secrets...)
 		out.Jobs[i].Warnings = notes[i].warnings
@@ -265,6 +276,11 @@ func (c *call) applyResponse(jobs []state.JobKey) *api.ApplyResponse {
 }
 
 func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
+	if req.hasOnlySecrets() {
+		plan, err := c.planOnlySecrets(req)
+		return &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}, Plan: plan}, err
+	}
+
 	cmd, notes, err := c.parseApply(req)
 	if err != nil {
 		return nil, err
@@ -283,6 +299,7 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	}
 	out := &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}}
 	snap = withVariables(snap, cmd)
+	out.Plan.Secrets, out.Plan.Prerequisites = req.secrets.plan, c.missingFor(snap, req, jobsOf(cmd))
 	for i, view := range views {
 		out.Plan.Secrets = append(out.Plan.Secrets, notes[i].secrets...)
 		c.redactPlan(view)
@@ -339,6 +356,11 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 			return nil, err
 		}
 	}
+
+	if err := c.bindSecrets(snap, req); err != nil {
+		return nil, err
+	}
+	snap = withVariables(c.s.b.State.Snapshot(), state.ApplyJobs{Variables: req.secrets.writes, Time: c.s.b.Now()})
 
 	snap, err := c.previewNamespaces(snap, req)
 	if err == nil {
@@ -398,26 +420,11 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 		}
 	}
 
-	missing, err := c.prerequisites(snap, next, accepted, req.Preview.Placement)
+	missing := c.missingFor(snap, req, accepted)
+	if req.Preview.Placement && len(accepted) > 0 {
+		missing = append(missing, c.unplaced(next, accepted, missing)...)
+	}
 	out.Prerequisites = append(out.Prerequisites, missing...)
-	return out, err
-}
-
-// prerequisites returns what snap lacks for the accepted jobs, and with placement, what cannot be placed in next.
-func (c *call) prerequisites(
-	snap, next *state.Snapshot, accepted []*state.Job, placement bool,
-) ([]state.Prerequisite, error) {
-	if c.s.b.Decider.Prerequisites == nil {
-		return nil, api.NewError(api.CodeNotFound, "", "this server does not check prerequisites")
-	}
-	for _, job := range accepted {
-		snap = c.withClaims(snap, job)
-	}
-	itemNames := func(v *state.Variable) []string { return c.readableItemNames(snap, v) }
-	out := c.s.b.Decider.Prerequisites(snap, accepted, itemNames)
-	if placement && len(accepted) > 0 {
-		out = append(out, c.unplaced(next, accepted, out)...)
-	}
 	return out, nil
 }
 

@@ -188,7 +188,6 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	}
 
 	if s.stopped() != "" && !o.yes {
-		s.secrets.print(a, true)
 		if _, err := s.printPlan(ctx, a, c, &o.file); err != nil {
 			return err
 		}
@@ -206,10 +205,7 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 
 // checkSet makes the checks that precede the first write.
 func (o *applyOptions) checkSet(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
-	if err := o.checkGitRun(ctx, a, c, s); err != nil {
-		return err
-	}
-	if err := o.planConverted(ctx, c, s); err != nil {
+	if err := o.checkGitCopies(); err != nil {
 		return err
 	}
 	if err := o.checkFit(ctx, a, c, s); err != nil {

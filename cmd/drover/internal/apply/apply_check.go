@@ -51,26 +51,24 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	if err != nil {
 		return err
 	}
-	secrets, err := o.planSecrets(ctx, c)
-	if err != nil {
-		return err
-	}
-	secrets.print(a, true)
 	if err := o.printFills(ctx, a, c); err != nil {
 		return err
 	}
 
-	req, err := o.checkRequest(ctx, c, files)
+	// A job whose file cannot be read would appear to have no file.
+	o.prune = o.prune && len(files.invalid) == 0
+	s, err := o.readSet(ctx, c, files.valid)
 	if err != nil {
 		return err
 	}
-	resp, err := c.CheckApply(ctx, req)
+	resp, err := c.CheckApply(ctx, &s.ApplyRequest)
 	if err != nil {
 		return err
 	}
-	list.prerequisites = secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
+
+	list.prerequisites = resp.Prerequisites
 	files.reject(resp.Errors)
-	return o.checkPlan(ctx, a, c, files, req.Stops, list)
+	return o.checkPlan(ctx, a, c, files, s.Stops, list)
 }
 
 // checkPlan prints the plan for the files that the checklist does not block, and adds the groups that do not fit.
@@ -106,25 +104,6 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 		list.addUnplaced(unplacedLater(planned[i].job, &plan.Jobs[i].PlanView))
 	}
 	return o.checkFit(ctx, a, c, s)
-}
-
-// checkRequest returns the request that checks the valid files. It includes the jobs to prune, unless one of them may
-// belong to a file that cannot be read.
-func (o *applyOptions) checkRequest(ctx context.Context, c *api.Client, files *jobFiles) (*api.ApplyRequest, error) {
-	req := &api.ApplyRequest{Stack: o.stack, Manifests: o.manifestSet()}
-	for _, f := range files.valid {
-		req.Jobs = append(req.Jobs, api.ApplyJob{Job: f.job})
-	}
-	if !o.prune || len(files.invalid) > 0 {
-		return req, nil
-	}
-
-	s, err := o.readSet(ctx, c, files.valid)
-	if err != nil {
-		return nil, err
-	}
-	req.Stops = s.Stops
-	return req, nil
 }
 
 // reject moves the files that have an entry in problems to the invalid ones.

@@ -1,20 +1,16 @@
 package apply
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/git/gitapply"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/jobspecs/jobcheck"
-	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 )
 
@@ -103,11 +99,12 @@ func (o *applyOptions) checkConfirmed(ctx context.Context, a *cli.App, c *api.Cl
 	}
 
 	isStored := func(j api.ApplyJob) bool { return j.JobModifyIndex > 0 }
-	if s.StackModifyIndex == 0 && !slices.ContainsFunc(s.Jobs, isStored) && !s.secrets.replacesValues() {
-		return nil
+	if s.StackModifyIndex == 0 && !slices.ContainsFunc(s.Jobs, isStored) {
+		if plan, err := c.PlanApply(ctx, &s.ApplyRequest); err != nil || !hasSecret(plan.Plan, api.PlanUpdate) {
+			return err
+		}
 	}
 
-	s.secrets.print(a, true)
 	if err := o.printFills(ctx, a, c); err != nil {
 		return err
 	}
@@ -121,32 +118,15 @@ func (o *applyOptions) checkConfirmed(ctx context.Context, a *cli.App, c *api.Cl
 			return errUnconfirmed
 		}
 	}
-	if len(s.Stops) > 0 || s.secrets.hasWrites() {
+	if len(s.Stops) > 0 || hasSecret(plan.Plan, api.PlanCreate, api.PlanUpdate, api.PlanRemove) {
 		return errUnconfirmed
 	}
 	return nil
 }
 
-// replacesValues reports whether a variable that exists would change.
-func (all secretChanges) replacesValues() bool {
-	return slices.ContainsFunc(all, func(s *secretChange) bool { return s.readIndex > 0 && s.needsWrite() })
-}
-
-// checkGitRun reports in advance what would fail a run from Git after it has written something, or would have an effect
-// that a user has to confirm.
-func (o *applyOptions) checkGitRun(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
-	if o.git == nil {
-		return nil
-	}
-
-	if own := selectedNamespace(a); s.Namespace != own {
-		return fmt.Errorf("nothing was applied because the files use namespace %q, but the stack is in namespace %q",
-			s.Namespace, own)
-	}
-	if err := o.checkMembers(a, s); err != nil {
-		return err
-	}
-	if o.project == nil {
+// checkGitCopies fails a run from Git that would keep an outdated copy of a mounted directory.
+func (o *applyOptions) checkGitCopies() error {
+	if o.git == nil || o.project == nil {
 		return nil
 	}
 
@@ -154,64 +134,6 @@ func (o *applyOptions) checkGitRun(ctx context.Context, a *cli.App, c *api.Clien
 		if m.State == compose.CopyKept && !m.Empty {
 			return fmt.Errorf("nothing was applied because service %q needs a new copy of %s\n  Follow the repository "+
 				"with a policy that has %s", m.Service, m.Path, api.CapVolumeWrite)
-		}
-	}
-	return o.checkProjectName(ctx, c, s)
-}
-
-// checkMembers rejects the jobs of another stack, and warns of the stack's jobs that keep running without a file.
-func (o *applyOptions) checkMembers(a *cli.App, s *jobSet) error {
-	var jobs []*state.Job
-	for _, j := range s.Jobs {
-		jobs = append(jobs, j.Job)
-	}
-
-	for _, j := range s.listed {
-		hasFile := slices.ContainsFunc(jobs, func(applied *state.Job) bool { return applied.ID == j.ID })
-		if hasFile && !j.Stop && j.Stack != "" && j.Stack != s.Stack {
-			return fmt.Errorf("nothing was applied because job %q belongs to stack %q\n  To take it over, unfollow "+
-				"stack %q, and follow the repository as stack %[2]q", j.ID, j.Stack, s.Stack)
-		}
-	}
-
-	unpruned := jobSet{ApplyRequest: api.ApplyRequest{Stack: s.Stack}}
-	if !s.prune {
-		unpruned.addPruned(s.listed, jobs)
-	}
-	for _, j := range unpruned.Stops {
-		o.warn(a, fmt.Sprintf("job %q has no file, but is not stopped; stop it, or follow with `-- --prune`", j.ID))
-	}
-	return nil
-}
-
-// checkProjectName rejects a project that would start with empty volumes while it runs under another name: in the same
-// stack, or under the name that the directory gives it outside the cluster.
-func (o *applyOptions) checkProjectName(ctx context.Context, c *api.Client, s *jobSet) error {
-	if o.storedProject != nil && !o.storedProject.Stop {
-		return nil
-	}
-
-	name := o.projectJob.ID
-	hasDefaultName := name == s.Stack && o.compose.name == ""
-	for _, j := range s.listed {
-		isMember := j.Stack == s.Stack
-		isNamesake := hasDefaultName && strings.EqualFold(j.ID, o.git.Directory)
-		if j.Stop || j.ParentID != "" || j.ScheduleOf != "" || !(isMember || isNamesake) {
-			continue
-		}
-
-		switch found, err := isProject(ctx, c, j.Namespace, j.ID); {
-		case err != nil:
-			return err
-		case found && isMember:
-			return fmt.Errorf("nothing was applied because project %q would start without the volumes of the "+
-				"stack's project %q\n  To keep them, set `name: %[2]s` in the Compose file. To start over, first "+
-				"run %s", name, j.ID, wording.InlineCommand("job stop", j.Namespace, j.ID))
-		case found:
-			return fmt.Errorf("nothing was applied because project %q would be a second copy of project %q, with "+
-				"empty volumes\n  To take it over, unfollow stack %[1]q, and follow the repository as stack %[3]q "+
-				"with `-- --project-name %[2]s`. To run both, follow with `-- --project-name %[1]s`", name, j.ID,
-				cmp.Or(j.Stack, j.ID))
 		}
 	}
 	return nil

@@ -26,24 +26,22 @@ type jobSet struct {
 	// Only for manifests and Compose projects.
 	orphans   []string // Compose services to stop
 	images    []imageChange
-	secrets   secretChanges
+	logins    []api.PendingLogin // of new and changed pull secrets
 	checklist checklist
 }
 
-// buildSet is like readSet, but also plans the Secrets and pins the jobs' images.
+// buildSet is like readSet, but also pins the jobs' images.
 func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
 	s, err := o.readSet(ctx, c, files)
 	if err != nil {
 		return nil, err
 	}
-	s.Manifests = o.manifestsOf(s)
 
-	if s.secrets, err = o.planSecrets(ctx, c); err != nil {
+	req := &api.JobPinRequest{}
+	if req.Variables, s.logins, err = pullSecrets(ctx, c, &s.ApplyRequest); err != nil {
 		return nil, err
 	}
-	s.attachSecrets()
-
-	req := &api.JobPinRequest{Variables: s.secrets.pullSecrets(), Logins: s.secrets.pendingLogins()}
+	req.Logins = s.logins
 	for _, f := range files {
 		req.Jobs = append(req.Jobs, f.job)
 	}
@@ -72,7 +70,8 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 // readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
 // which other jobs to stop.
 func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFile) (*jobSet, error) {
-	s := &jobSet{prune: o.prune, orphans: o.orphans, ApplyRequest: api.ApplyRequest{Stack: o.stack, Allow: o.allow}}
+	s := &jobSet{prune: o.prune, orphans: o.orphans, ApplyRequest: o.newRequest()}
+	s.Stack = o.stack
 	namespaces := map[string]bool{}
 	var jobs []*state.Job
 	for _, f := range files {
@@ -121,6 +120,7 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 			}
 		}
 	}
+	s.Manifests = o.manifestsOf(s)
 	return s, o.checkSkipped(ctx, c, s)
 }
 
@@ -147,6 +147,7 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files
 	if err != nil {
 		return nil, err
 	}
+	printVariables(a, plan.Plan, "would be")
 	printSecrets(a.Out, plan.Plan, "would be")
 
 	var added, changed, unchanged, unplaced, nowhere int
@@ -163,7 +164,7 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files
 		case s.starts(s.Jobs[i].Job):
 			changed++
 			fmt.Fprintf(a.Out, "Job %q would be started.\n", id)
-		case len(s.Variables) > 0 && replacesAny(view.Groups):
+		case hasSecret(plan.Plan, api.PlanCreate, api.PlanUpdate) && replacesAny(view.Groups):
 			changed++
 			fmt.Fprintf(a.Out, "Job %q would get the changed Secrets.\n", id)
 		case job.UncheckedImages(s.pins[i]) != "":
@@ -248,19 +249,13 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	if err := o.fillVolumes(ctx, a, c, s); err != nil {
 		return err
 	}
-	if err := s.secrets.write(ctx, c); err != nil {
-		return err
-	}
-	s.secrets.logIn(ctx, a, c) // a node may pull as soon as the jobs are registered
 
 	started := time.Now()
-	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
+	resp, err := s.send(ctx, a, c)
 	if err != nil {
-		return s.abandon(ctx, c, err)
+		return err
 	}
 
-	s.secrets.markAttached(resp.Index)
-	s.secrets.print(a, false)
 	printSecrets(a.Out, resp.Plan, "was")
 	s.printImages(a.Out)
 	o.pruneCopies(ctx, a, c)
@@ -285,7 +280,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	}
 	replaced := o.wait && err == nil
 	if replaced {
-		err = s.awaitSecrets(ctx, a, c, o.timeout)
+		err = awaitPods(ctx, a, c, resp, o.timeout)
 	}
 	err = errors.Join(printStopped(a.Out, resp.Stopped), err)
 	if !replaced {

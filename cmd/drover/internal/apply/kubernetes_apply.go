@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/origin"
-	"github.com/drover-io/drover/state"
 )
 
 // loadManifests converts the manifests of an apply, and adds their jobs to files.
@@ -65,59 +64,31 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	if err := o.checkWithoutWorkloads(ctx, c); err != nil {
-		return err
-	}
-	secrets, err := o.planSecrets(ctx, c)
-	if err != nil {
-		return err
-	}
+	s := &jobSet{ApplyRequest: o.newRequest()}
+	s.Manifests = o.manifestSet()
 
-	if o.git != nil && o.git.Unconfirmed && secrets.replacesValues() {
-		secrets.print(a, true)
-		return errUnconfirmed
-	}
-
-	if !o.dryRun {
-		if err := secrets.write(ctx, c); err != nil {
+	if isUnconfirmed := o.git != nil && o.git.Unconfirmed; o.dryRun || isUnconfirmed {
+		resp, err := c.PlanApply(ctx, &s.ApplyRequest)
+		switch {
+		case err != nil:
 			return err
-		}
-		secrets.logIn(ctx, a, c)
-	}
-	secrets.print(a, o.dryRun)
-
-	if !o.wait {
-		return nil
-	}
-	return secrets.awaitPods(ctx, a, c, nil, o.timeout)
-}
-
-// planConverted adds the checklist to a set. It fails if the cluster would refuse the jobs for
-// which Secrets are written.
-func (o *applyOptions) planConverted(ctx context.Context, c *api.Client, s *jobSet) error {
-	if !o.converts() {
-		return nil
-	}
-
-	if s.secrets.hasWrites() {
-		if _, err := c.PlanApply(ctx, &s.ApplyRequest); err != nil {
-			return err
+		case o.dryRun:
+			printVariables(a, resp.Plan, "would be")
+			return nil
+		case hasSecret(resp.Plan, api.PlanUpdate):
+			printVariables(a, resp.Plan, "would be")
+			return errUnconfirmed
 		}
 	}
 
-	resp, err := c.CheckApply(ctx, &s.ApplyRequest)
-	if err != nil {
+	if _, s.logins, err = pullSecrets(ctx, c, &s.ApplyRequest); err != nil {
 		return err
 	}
-	s.checklist.prerequisites = s.secrets.remainingPrerequisites(o.withoutVersioned(resp.Prerequisites))
-	return nil
-}
-
-// withoutVersioned omits the variables that the request brings for the project.
-func (o *applyOptions) withoutVersioned(list []state.Prerequisite) []state.Prerequisite {
-	return slices.DeleteFunc(list, func(p state.Prerequisite) bool {
-		return o.project != nil && o.project.Values[p.Path] != nil
-	})
+	resp, err := s.send(ctx, a, c)
+	if err != nil || !o.wait {
+		return err
+	}
+	return awaitPods(ctx, a, c, resp, o.timeout)
 }
 
 // printOtherNamespaces tells where the jobs are that later commands will not show by default.
@@ -148,18 +119,4 @@ func (o *applyOptions) manifestsOf(s *jobSet) *api.ManifestSet {
 		return &api.ManifestSet{}
 	}
 	return o.manifestSet()
-}
-
-// checkWithoutWorkloads refuses an input without workloads if its other objects would change stored jobs.
-func (o *applyOptions) checkWithoutWorkloads(ctx context.Context, c *api.Client) error {
-	m := o.manifestSet()
-	if m == nil || !slices.ContainsFunc(m.Objects, func(x state.OriginObject) bool { return x.Digest != "" }) {
-		return nil
-	}
-
-	_, err := c.CheckApply(ctx, &api.ApplyRequest{Manifests: m})
-	if errors.Is(err, api.ErrForbidden) { // the token may only write variables, and the notes list what is omitted
-		return nil
-	}
-	return err
 }

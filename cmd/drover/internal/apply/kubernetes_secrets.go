@@ -16,55 +16,35 @@ import (
 	"github.com/drover-io/drover/state/varref"
 )
 
-func hasPods(j *state.Job) bool {
-	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return g.Pod != nil })
-}
+// secretsPoll is the time between two looks at a job that is to deploy a changed Secret.
+const secretsPoll = 500 * time.Millisecond
 
 func replacesAny(groups []state.GroupPlan) bool {
 	return slices.ContainsFunc(groups, func(g state.GroupPlan) bool { return g.Replace > 0 })
 }
 
-// attachSecrets makes the changed Secrets part of a request that updates pods, so that both change in one step.
-func (s *jobSet) attachSecrets() {
-	if !slices.ContainsFunc(s.Jobs, func(j api.ApplyJob) bool { return j.JobModifyIndex > 0 && hasPods(j.Job) }) {
-		return
-	}
-
-	for _, v := range s.secrets {
-		if v.attached = v.needsWrite() && !v.unreadable && strings.HasPrefix(v.path, "secrets/"); v.attached {
-			known := v.patch().Set
-			s.Variables = append(s.Variables, api.ApplyVariable{
-				Namespace: v.namespace, Path: v.path, Items: known, ModifyIndex: v.readIndex,
-				Merge: len(known) < len(v.after),
-			})
-		}
-	}
+// secretChange is a Secret that an apply has written.
+type secretChange struct {
+	api.PlannedSecret
+	writtenIndex uint64
 }
 
-// markAttached records the index of the request that has written the attached Secrets.
-func (all secretChanges) markAttached(index uint64) {
-	for _, s := range all {
-		if s.attached {
-			s.writtenIndex = index
-		}
-	}
-}
+func (s *secretChange) String() string { return describeVariable(s.Namespace, s.Path) }
 
 // awaitPods monitors the deployments that the written Secrets cause in other jobs than the applied ones.
-func (all secretChanges) awaitPods(
-	ctx context.Context, a *cli.App, c *api.Client, applied []api.ApplyJob, timeout time.Duration,
-) error {
+func awaitPods(ctx context.Context, a *cli.App, c *api.Client, resp *api.ApplyResponse, timeout time.Duration) error {
 	started, done := time.Now(), map[state.JobKey]bool{}
-	for _, j := range applied {
-		done[state.JobKey{Namespace: j.Job.Namespace, ID: j.Job.ID}] = true
+	for _, j := range resp.Jobs {
+		done[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = true
 	}
 
 	var renewed []api.JobRegisterResponse
-	for _, s := range all {
-		if s.writtenIndex == 0 || s.compose {
+	for _, planned := range resp.Plan.Secrets {
+		if planned.Path == "" || planned.Action == api.PlanKeep {
 			continue
 		}
-		info, _, err := c.VariableInfo(ctx, s.path, api.QueryOptions{Namespace: s.namespace})
+		s := &secretChange{PlannedSecret: planned, writtenIndex: resp.Index}
+		info, err := s.readUsers(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -73,7 +53,7 @@ func (all secretChanges) awaitPods(
 		}
 
 		for _, user := range info.Jobs {
-			key := state.JobKey{Namespace: s.namespace, ID: user.JobID}
+			key := state.JobKey{Namespace: s.Namespace, ID: user.JobID}
 			if done[key] {
 				continue
 			}
@@ -90,12 +70,29 @@ func (all secretChanges) awaitPods(
 	return job.MonitorAll(ctx, a, c, &job.MonitorOptions{Timeout: timeout}, renewed, started)
 }
 
+// readUsers returns the jobs that use the variable. It also corrects writtenIndex, because an apply without jobs writes
+// each variable at another index.
+func (s *secretChange) readUsers(ctx context.Context, c *api.Client) (*api.VariableInfo, error) {
+	q := api.QueryOptions{Namespace: s.Namespace}
+	history, _, err := c.VariableHistory(ctx, s.Path, q)
+	if err != nil {
+		return nil, err
+	}
+	isWritten := func(v api.VariableMetadata) bool { return v.ModifyIndex <= s.writtenIndex }
+	if i := slices.IndexFunc(history, isWritten); i >= 0 {
+		s.writtenIndex = history[i].ModifyIndex
+	}
+
+	info, _, err := c.VariableInfo(ctx, s.Path, q)
+	return info, err
+}
+
 // awaitRenewal returns the version of a job that has the written values, or nil if the job's pods need none.
 func (s *secretChange) awaitRenewal(
 	ctx context.Context, a *cli.App, c *api.Client, id string, timeout time.Duration,
 ) (*api.JobRegisterResponse, error) {
-	q, deadline := api.QueryOptions{Namespace: s.namespace}, time.Now().Add(timeout)
-	stale := func(x api.AllocListItem) bool { return slices.Contains(x.StaleVariables, s.path) }
+	q, deadline := api.QueryOptions{Namespace: s.Namespace}, time.Now().Add(timeout)
+	stale := func(x api.AllocListItem) bool { return slices.Contains(x.StaleVariables, s.Path) }
 	for first := true; ; first = false {
 		allocs, _, err := api.All(ctx, cli.JobAllocs(c, id), q)
 		if err != nil {
@@ -120,11 +117,11 @@ func (s *secretChange) awaitRenewal(
 
 		if first && j.Rollout != nil && j.Rollout.Status == state.RolloutPaused {
 			fmt.Fprintf(a.Out, "The deployment of job %q is paused. Waiting for %s.\n", id,
-				wording.InlineCommand("deployment resume", s.namespace, id))
+				wording.InlineCommand("deployment resume", s.Namespace, id))
 		}
 		if timeout > 0 && time.Now().After(deadline) {
 			return nil, fmt.Errorf("job %q has not begun to deploy %s after %s; see %s", id, s, timeout,
-				wording.InlineCommand("job status", s.namespace, id))
+				wording.InlineCommand("job status", s.Namespace, id))
 		}
 		if err := pause.For(ctx, secretsPoll); err != nil {
 			return nil, err
@@ -135,18 +132,17 @@ func (s *secretChange) awaitRenewal(
 // isIn reports whether a version of a job has the written values, or later ones.
 func (s *secretChange) isIn(j *state.Job) bool {
 	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
-		used := j.PodVariable(g.Name, s.path)
+		used := j.PodVariable(g.Name, s.Path)
 		return used != nil && used.Index >= s.writtenIndex
 	})
 }
 
 // affectsPods reports whether the pods of a job use a key that the change adds, changes or removes.
 func (s *secretChange) affectsPods(j *state.Job) bool {
-	added, changed, removed := s.differences()
-	return slices.ContainsFunc(slices.Concat(added, changed, removed), func(name string) bool {
+	return slices.ContainsFunc(slices.Concat(s.Added, s.Changed, s.Removed), func(name string) bool {
 		key := strings.TrimSuffix(name, varref.BinarySuffix)
-		return name != varref.Placeholder && slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
-			used := j.PodVariable(g.Name, s.path)
+		return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+			used := j.PodVariable(g.Name, s.Path)
 			return used != nil && (slices.Contains(used.Keys, key) || slices.Contains(used.Keys, varref.AllKeys))
 		})
 	})
