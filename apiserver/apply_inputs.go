@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apply/inputs"
+	"github.com/drover-io/drover/apply/overrides"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/state/feature"
@@ -58,8 +59,9 @@ func newValuePath(jobID string) string {
 
 // boundValues is what the secrets of a job add to its apply.
 type boundValues struct {
-	writes []state.PutVariable
-	plan   []api.PlannedSecret
+	writes   []state.PutVariable
+	plan     []api.PlannedSecret
+	warnings []string
 }
 
 // bindValues gives the job of a Compose project the variables with its secrets, and its release the inputs. release is
@@ -68,15 +70,17 @@ func (c *call) bindValues(snap *state.Snapshot, req *applyEnvelope, a appliedJSO
 	release *state.Release,
 ) (out boundValues, err error) {
 	if a.Project == nil {
-		return out, checkKnowsInputs(snap, a, job)
+		if err := checkKnowsInputs(snap, a, job); err != nil {
+			return out, err
+		}
+		return c.keepEnvChanges(snap, job, a.Submission, release)
 	}
 	if text, _ := json.Marshal(job); bytes.Contains(text, []byte(api.ReferenceStart)) { // it was parsed from JSON
 		return out, api.NewError(api.CodeInvalid, "apply it from a checkout that has the project's env files",
 			"job %q would show a kept secret in a setting", job.ID)
 	}
 
-	read := c.valueReader(snap, job.Namespace)
-	kept, err := inputs.Load(snap, job.Namespace, job.ID, read)
+	kept, err := inputs.Load(snap, job.Namespace, job.ID, c.valueReader(snap, job.Namespace))
 	if err != nil {
 		return out, err
 	}
@@ -93,7 +97,10 @@ func (c *call) bindValues(snap *state.Snapshot, req *applyEnvelope, a appliedJSO
 		return out, err
 	}
 
-	store := inputs.NewStore(snap, job.Namespace, job.ID, read, func() string { return newValuePath(job.ID) })
+	store, project := c.valueStore(snap, job), &overrides.Project{Kept: kept, Values: a.Project.Values}
+	if out.warnings, err = overrides.Repeat(job, a.Submission, release, store, project); err != nil {
+		return out, err
+	}
 	if out.plan, err = store.Bind(job, a.Submission, a.Project.Values); err != nil {
 		return out, err
 	}
@@ -139,6 +146,17 @@ func (c *call) sealValues(snap *state.Snapshot, job *state.Job, store *inputs.St
 		writes = append(writes, state.PutVariable{Variable: next, CheckIndex: new(uint64)})
 	}
 	return writes, nil
+}
+
+// putValues creates variables for a command that cannot carry them. If that is refused, they are pruned later.
+func (c *call) putValues(writes []state.PutVariable) error {
+	for _, put := range writes {
+		put.RequestID, put.Time = rand.Text(), c.s.b.Now() // the request's ID belongs to that command
+		if _, err := c.commit(put); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkKnowsInputs refuses a new conversion of a project by a CLI that cannot have used its kept inputs.

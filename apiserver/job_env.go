@@ -2,68 +2,19 @@ package apiserver
 
 import (
 	"encoding/json"
-	"maps"
 	"regexp"
-	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/apply/inputs"
+	"github.com/drover-io/drover/apply/overrides"
 	"github.com/drover-io/drover/internal/errs"
-	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // storedEnvFile matches a path that storeEnvFile has chosen.
 var storedEnvFile = regexp.MustCompile(`nomad/jobs/[^"]+/env-file/v-[a-z2-7]{10}`)
-
-// envFile is the env file of a task, from `drover deploy --env-file` or from the key env_file of a Compose service.
-type envFile struct {
-	group     string
-	task      *state.Task
-	path      string
-	passesAll bool // the task gets every item; otherwise, its env block refers to each
-	items     map[string]string
-}
-
-func (f envFile) taskName() string { return f.group + "/" + f.task.Name }
-
-// item returns the item from which the task gets an environment variable.
-func (f envFile) item(name string) (item string, found bool) {
-	item = name
-	if value, set := f.task.Env[name]; set {
-		rest, isReference := strings.CutPrefix(value, "${"+state.SecretPrefix+"env_file.")
-		if !isReference {
-			return "", false
-		}
-		item = strings.TrimSuffix(rest, "}")
-	} else if !f.passesAll {
-		return "", false
-	}
-
-	_, found = f.items[item]
-	return item, found
-}
-
-// envFilesOf returns the env files of a job's tasks.
-func (c *call) envFilesOf(snap *state.Snapshot, j *state.Job) (all []envFile, err error) {
-	for _, g := range j.TaskGroups {
-		for i := range g.Tasks {
-			for _, t := range g.Tasks[i].Templates {
-				f := envFile{group: g.Name, task: &g.Tasks[i], path: storedEnvFile.FindString(t.EmbeddedTmpl)}
-				if f.path == "" || t.DestPath != "secrets/.env_file.env" {
-					continue
-				}
-
-				f.passesAll = strings.Contains(t.EmbeddedTmpl, "droverSecretEnvAll")
-				if f.items, err = c.envFileItems(snap, j.Namespace, f.path); err != nil {
-					return nil, err
-				}
-				all = append(all, f)
-			}
-		}
-	}
-	return all, nil
-}
 
 func (c *call) envFileItems(snap *state.Snapshot, namespace, path string) (map[string]string, error) {
 	if err := c.checkComparable(snap, namespace, path); err != nil {
@@ -81,69 +32,127 @@ func (c *call) envFileItems(snap *state.Snapshot, namespace, path string) (map[s
 	return stored.Items, nil
 }
 
+// valueStore returns the store for the next version of a job.
+func (c *call) valueStore(snap *state.Snapshot, job *state.Job) *inputs.Store {
+	newPath := func() string { return newValuePath(job.ID) }
+	return inputs.NewStore(snap, job.Namespace, job.ID, c.valueReader(snap, job.Namespace), newPath)
+}
+
+// storedEnv reads the values of a stored job, which must not be changed.
+func (c *call) storedEnv(snap *state.Snapshot, job *state.Job) (*overrides.Job, error) {
+	return overrides.Open(job, state.Release{Origin: snap.Release(job).Origin}, c.valueReader(snap, job.Namespace))
+}
+
 func listEnvFiles(c *call, snap *state.Snapshot) ([]api.EnvFileValue, error) {
 	job, err := c.job(snap)
 	if err != nil {
 		return nil, err
 	}
-	files, err := c.envFilesOf(snap, job)
+	env, err := c.storedEnv(snap, job)
+	if err != nil {
+		return nil, err
+	}
+	return env.Names(), nil
+}
+
+// changeEnvFiles deploys a job with other values. Its earlier versions keep theirs, so a rollback restores them.
+func changeEnvFiles(c *call, req *api.EnvFileChange) (*api.JobRegisterResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	old, err := c.job(snap)
+	if err != nil {
+		return nil, err
+	}
+	if err := errs.First(c.checkControl(snap, old), c.checkRedeployable(snap, old)); err != nil {
+		return nil, err
+	}
+	if snap.Release(old).Origin == state.FromManifests && old.Type == state.JobTypeBatch && !old.StartsRuns() {
+		return nil, api.NewError(api.CodeConflict, "change its manifest, and apply that",
+			"job %q is a Kubernetes Job, and a new version would run it again", old.ID)
+	}
+
+	text, _ := json.Marshal(old) // a stored job can be encoded
+	job, _, err := c.parseJob(text, old.ID)
 	if err != nil {
 		return nil, err
 	}
 
-	tasks := map[string][]string{}
-	for _, f := range files {
-		names := maps.Clone(f.items)
-		maps.Copy(names, f.task.Env)
-		for name := range names {
-			if _, found := f.item(name); found {
-				tasks[name] = append(tasks[name], f.taskName())
-			}
+	cmd := c.s.nextVersion(snap, old, job, nil)
+	if source := snap.Submission(old.Namespace, old.ID, old.Version); source != nil {
+		cmd.Jobs[0].Submission = new(*source)
+	}
+	store := c.valueStore(snap, job)
+	warnings, err := c.changeEnv(snap, *req, &cmd.Jobs[0], store)
+	if err != nil {
+		return nil, err
+	}
+
+	c.audit("variable "+job.Namespace+"/"+deploy.EnvFilePrefix(job.ID)+"*", nil) // as for compareVariable
+	if cmd.Variables, err = c.sealValues(snap, job, store); err != nil {
+		return nil, err
+	}
+	return c.commitVersion(cmd, warnings)
+}
+
+// changeEnv makes a change in the copy of a stored job, and gives that its record.
+func (c *call) changeEnv(snap *state.Snapshot, req api.EnvFileChange, a *state.AppliedJob, store *inputs.Store) (
+	warnings []string, err error,
+) {
+	read := c.valueReader(snap, a.Job.Namespace)
+	record, kept := snap.Release(snap.Job(a.Job.Namespace, a.Job.ID)), &inputs.Kept{}
+	if len(record.Inputs) > 0 {
+		if kept, err = inputs.Load(snap, a.Job.Namespace, a.Job.ID, read); err != nil {
+			return nil, err
 		}
 	}
 
-	out := []api.EnvFileValue{}
-	for _, name := range slices.Sorted(maps.Keys(tasks)) {
-		out = append(out, api.EnvFileValue{Name: name, Tasks: tasks[name]})
+	env, err := overrides.Open(a.Job, record, read)
+	if err != nil {
+		return nil, err
 	}
+	if warnings, err = env.Change(req, kept); err != nil {
+		return nil, err
+	}
+	if err := env.Save(store, a.Submission); err != nil {
+		return nil, err
+	}
+
+	if snap.Level() < feature.ReleaseRecords {
+		return append(warnings, "the next release replaces this change, because the cluster's upgrade is not "+
+			"finalized; make it in the job's files too"), nil
+	}
+	record.Commit, record.Dirty, a.Release = "", false, &record
+	return warnings, errs.First(env.Record(&record, store), kept.Record(&record, store))
+}
+
+// commitVersion commits a command from nextVersion.
+func (c *call) commitVersion(cmd state.ApplyJobs, warnings []string) (*api.JobRegisterResponse, error) {
+	cmd.RequestID = c.requestID
+	if _, err := c.commit(cmd); err != nil {
+		return nil, applyError(err)
+	}
+
+	job := cmd.Jobs[0].Job
+	out := &c.applyResponse([]state.JobKey{{Namespace: job.Namespace, ID: job.ID}}).Jobs[0]
+	out.Warnings = warnings
+	c.pruneValues(cmd)
 	return out, nil
 }
 
-// changeEnvFiles stores copies of env files with other values, and applies the job with those. Its earlier versions
-// keep their values, so a rollback restores them.
-func changeEnvFiles(c *call, req *api.EnvFileChange) (*api.JobRegisterResponse, error) {
-	snap := c.s.b.State.Snapshot()
-	job, err := c.job(snap)
-	if err == nil {
-		err = errs.First(c.checkControl(snap, job), checkItems(job.ID, req.Set))
-	}
-	if err != nil {
-		return nil, err
-	}
-	if err := c.checkRedeployable(snap, job); err != nil {
-		return nil, err
+// keepEnvChanges repeats the changes of `drover job env` in a job that is not sent with the values of a project. source
+// and release may be nil.
+func (c *call) keepEnvChanges(snap *state.Snapshot, job *state.Job, source *state.Submission, release *state.Release) (
+	out boundValues, err error,
+) {
+	if release == nil || release.Overrides == "" {
+		return out, nil
 	}
 
-	changed, err := c.changedEnvFiles(snap, job, req)
-	if err != nil {
-		return nil, err
+	store := c.valueStore(snap, job)
+	if out.warnings, err = overrides.Repeat(job, source, release, store, nil); err != nil {
+		return out, err
 	}
-
-	var paths []string // old and new, in pairs
-	for _, path := range slices.Sorted(maps.Keys(changed)) {
-		c.audit("variable "+job.Namespace+"/"+path, nil) // as for compareVariable
-		stored, err := storeEnvFile(c, &api.Variable{Items: changed[path]})
-		if err != nil {
-			return nil, err
-		}
-		paths = append(paths, path, stored.Path)
-	}
-
-	resp, err := applyJobs(c, withPaths(snap, job, strings.NewReplacer(paths...)))
-	if err != nil {
-		return nil, err
-	}
-	return &resp.Jobs[0], nil
+	out.writes, err = c.sealValues(snap, job, store)
+	return out, err
 }
 
 // checkRedeployable returns an error if a copy of a job's newest version would start what is not meant to run.
@@ -165,101 +174,4 @@ func (c *call) checkRedeployable(snap *state.Snapshot, job *state.Job) error {
 	}
 	return api.NewError(api.CodeConflict, "run "+revert+" first, or deploy a corrected version",
 		"version %d of job %q has failed, and changing a value would deploy it again", job.Version, job.ID)
-}
-
-// changedEnvFiles returns the new items of the env files that a change affects, by path.
-func (c *call) changedEnvFiles(snap *state.Snapshot, job *state.Job, req *api.EnvFileChange) (
-	map[string]map[string]string, error,
-) {
-	files, err := c.envFilesOf(snap, job)
-	if err != nil {
-		return nil, err
-	}
-
-	changed := map[string]map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(req.Set)) {
-		targets, err := c.envTargets(files, req.Task, name)
-		if err != nil {
-			return nil, err
-		}
-		for _, f := range targets {
-			if changed[f.path] == nil {
-				changed[f.path] = maps.Clone(f.items)
-			}
-			item, _ := f.item(name)
-			changed[f.path][item] = req.Set[name]
-		}
-	}
-	return changed, c.checkCopies(snap, job, files, changed, req)
-}
-
-// envTargets returns the files in which a name changes: all that give it the value that it has in the selected tasks.
-func (c *call) envTargets(files []envFile, task, name string) ([]envFile, error) {
-	selected := slices.DeleteFunc(slices.Clone(files), func(f envFile) bool {
-		return task != "" && task != f.task.Name && task != f.taskName()
-	})
-	byValue := map[string][]envFile{}
-	var values []string
-	for _, f := range files {
-		if item, found := f.item(name); found {
-			byValue[f.items[item]] = append(byValue[f.items[item]], f)
-			if slices.ContainsFunc(selected, func(s envFile) bool { return s.task == f.task }) {
-				values = append(values, f.items[item])
-			}
-		}
-	}
-
-	list := "see " + c.command("job env list", c.id())
-	switch values = slices.Compact(slices.Sorted(slices.Values(values))); {
-	case len(values) == 1:
-		return byValue[values[0]], nil
-	case len(values) > 1:
-		return nil, api.NewError(api.CodeInvalid, "select one with --task; "+list,
-			"the tasks of job %q have different values of %.100s", c.id(), name)
-	case len(selected) == 0 && task != "":
-		return nil, api.NewError(api.CodeNotFound, list, "job %q has no task %.100q with an env file", c.id(), task)
-	case len(selected) == 0:
-		return nil, api.NewError(api.CodeInvalid, "deploy it with --env-file, or apply a Compose project with a new "+
-			"or changed env_file", "job %q has no env file", c.id())
-	}
-	return selected, checkNewEnvName(selected, name)
-}
-
-// checkNewEnvName returns an error unless tasks would get a name that is added to their env file.
-func checkNewEnvName(selected []envFile, name string) error {
-	if !templates.IsEnvName(name) {
-		return api.NewError(api.CodeInvalid, "", "%.100q cannot be the name of an environment variable", name)
-	}
-
-	for _, f := range selected {
-		switch _, set := f.task.Env[name]; {
-		case set:
-			return api.NewError(api.CodeInvalid, "change it where the job is defined",
-				"task %s does not get %s from its env file", f.taskName(), name)
-		case !f.passesAll:
-			return api.NewError(api.CodeNotFound, "add it to the file, and apply the project",
-				"the env file of task %s has no value %.100s", f.taskName(), name)
-		case f.path != selected[0].path:
-			return api.NewError(api.CodeInvalid, "select one with --task",
-				"%.100s is new, and the job has several env files", name)
-		}
-	}
-	return nil
-}
-
-// withPaths returns the request that applies a job and its source with other paths, as a version of its stack.
-func withPaths(snap *state.Snapshot, job *state.Job, paths *strings.Replacer) *applyEnvelope {
-	text, _ := json.Marshal(job) // a stored job can be encoded
-	applied := appliedJSON{Job: []byte(paths.Replace(string(text))), JobModifyIndex: job.JobModifyIndex,
-		Release: &state.Release{}}
-	if stored := snap.Submission(job.Namespace, job.ID, job.Version); stored != nil {
-		applied.Submission = new(*stored)
-		applied.Submission.Source = paths.Replace(stored.Source)
-	}
-
-	req := &applyEnvelope{Jobs: []appliedJSON{applied}, Pin: api.PinOff, Stack: job.Stack, Namespace: job.Namespace}
-	if stack := snap.Stack(job.Namespace, job.Stack); stack != nil {
-		req.StackModifyIndex = stack.ModifyIndex
-	}
-	return req
 }

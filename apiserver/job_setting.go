@@ -3,7 +3,6 @@ package apiserver
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -59,16 +58,18 @@ func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse
 		return nil, err
 	}
 
-	source, notes := storableSubmission(edited.Submission)
-	cmd := c.s.nextVersion(snap, old, job, source)
-	cmd.RequestID = c.requestID
-	if _, err := c.commit(cmd); err != nil {
-		return nil, applyError(err)
+	release := snap.Release(old)
+	values, err := c.keepEnvChanges(c.s.b.State.Snapshot(), job, edited.Submission, &release)
+	if err != nil {
+		return nil, err
 	}
 
-	out := &c.applyResponse([]state.JobKey{{Namespace: old.Namespace, ID: old.ID}}).Jobs[0]
-	out.Warnings = slices.Concat(edited.Warnings, described, notes)
-	return out, nil
+	source, notes := storableSubmission(edited.Submission)
+	cmd := c.s.nextVersion(snap, old, job, source)
+	if cmd.Variables = values.writes; snap.Release(old).Overrides != "" {
+		cmd.Jobs[0].Release = &release
+	}
+	return c.commitVersion(cmd, slices.Concat(edited.Warnings, described, notes))
 }
 
 func checkSetting(job *state.Job, req *deploy.SettingChange) error {
@@ -127,16 +128,16 @@ func (c *call) keepSecret(snap *state.Snapshot, job *state.Job, req *deploy.Sett
 	if req.SetEnv == "" || req.Secret {
 		return nil
 	}
-	files, err := c.envFilesOf(snap, job)
+	env, err := c.storedEnv(snap, job)
 	if err != nil {
 		return err
 	}
 
 	const secretStart = "${" + state.SecretPrefix
 	kept := strings.Count(req.Value, secretStart)
-	for _, f := range files {
-		_, isItem := f.items[req.SetEnv]
-		if isItem && f.passesAll && kept == 0 && slices.Contains(req.Tasks, f.taskName()) {
+	for _, task := range req.Tasks {
+		items, passesAll := env.EnvFile(task)
+		if _, isItem := items[req.SetEnv]; isItem && passesAll && kept == 0 {
 			req.Secret = true
 		}
 	}
@@ -168,24 +169,19 @@ func (c *call) storeChangedEnvFiles(snap *state.Snapshot, job *state.Job, req *d
 	if !req.Secret && req.RemoveEnv == "" {
 		return nil, nil
 	}
-	files, err := c.envFilesOf(snap, job)
+	env, err := c.storedEnv(snap, job)
 	if err != nil {
 		return nil, err
 	}
 
 	paths, name := map[string]string{}, cmp.Or(req.SetEnv, req.RemoveEnv)
 	for _, task := range req.Tasks {
-		f := envFile{items: map[string]string{}}
-		if i := slices.IndexFunc(files, func(f envFile) bool { return f.taskName() == task }); i >= 0 {
-			f = files[i]
-		}
-
-		items := maps.Clone(f.items)
+		items, passesAll := env.EnvFile(task)
 		_, isItem := items[name]
 		switch {
 		case req.Secret:
 			items[name] = req.Value
-		case isItem && f.passesAll:
+		case isItem && passesAll:
 			delete(items, name)
 		default: // it is in the env block
 			continue

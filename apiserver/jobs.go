@@ -107,9 +107,16 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 	if req.Release, err = releaseOf(c.s.b.State.Snapshot(), job, req.Submission, req.Release); err != nil {
 		return nil, err
 	}
+	values, err := c.keepEnvChanges(c.s.b.State.Snapshot(), job, req.Submission, req.Release)
+	if err == nil {
+		err = c.putValues(values.writes)
+	}
+	if err != nil {
+		return nil, err
+	}
 	text, extra := storableSubmission(req.Submission)
 	req.Submission = text
-	warnings = append(warnings, extra...)
+	warnings = slices.Concat(warnings, values.warnings, extra)
 	if extra, err = c.claimVolumes(job); err != nil {
 		return nil, err
 	}
@@ -231,6 +238,11 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 		return nil, err
 	}
 	warnings = slices.Concat(warnings, described, apply.KeepPods(snap, job))
+	values, err := c.keepEnvChanges(snap, job, nil, new(origin.Record(snap, job, nil, nil)))
+	if err != nil {
+		return nil, err
+	}
+	snap, warnings = withVariables(snap, state.ApplyJobs{Variables: values.writes}), append(warnings, values.warnings...)
 	if err := checkKeepsData(snap, cmd); err != nil {
 		return nil, err
 	}

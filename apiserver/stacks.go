@@ -115,7 +115,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		cmd.Variables = append(cmd.Variables, values.writes...)
 
 		text, extra := storableSubmission(a.Submission)
-		warnings = slices.Concat(warnings, kept.warnings, keptFiles, extra)
+		warnings = slices.Concat(warnings, kept.warnings, keptFiles, values.warnings, extra)
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{
 			Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text, Release: release,
 		})

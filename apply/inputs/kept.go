@@ -95,6 +95,16 @@ func (k *Kept) Find(kind state.InputKind, name string) *api.Input {
 	return &k.inputs[i]
 }
 
+// Count returns the number of inputs of a kind that have a value.
+func (k *Kept) Count(kind state.InputKind) (n int) {
+	for _, in := range k.inputs {
+		if in.Kind == kind && !in.Absent {
+			n++
+		}
+	}
+	return n
+}
+
 // Masked returns the inputs with a reference in place of each secret.
 func (k *Kept) Masked() []api.Input {
 	all := slices.Clone(k.inputs)

@@ -170,6 +170,9 @@ func checkGiven(given []api.Input) error {
 // placeholder matches the place of a secret in the text of a variable.
 var placeholder = regexp.MustCompile("\ue000(\\w+)\ue001")
 
+// Placeholder returns the text that stands for an item of a variable.
+func Placeholder(item string) string { return "\ue000" + item + "\ue001" }
+
 // Value returns the whole value of a variable.
 func Value(in api.Input) string {
 	return placeholder.ReplaceAllStringFunc(in.Text, func(marked string) string {

@@ -20,11 +20,12 @@ func TestEnvFileValueLeavesNoCopy(t *testing.T) {
 			h.pipe("", fmt.Sprint("apply -f $TMP/compose.yml -p p", i), 0, "")
 
 			set := fmt.Sprint("job env set --detach p", i)
-			h.pipe("", set+" PW=two", 1, "value of PW in another secret")
 			h.pipe("", set+" DB_PASSWORD=two", 1, "value of DB_PASSWORD in another secret")
 			h.pipe("", set+" API_KEY=two", 1, "HEADER also contains the current value of API_KEY")
 			h.pipe("", set+" PW=one", 0, "unchanged")
 			h.pipe("", set+" API_KEY=two HEADER=two DEBUG=true", 0, "version 1")
+			h.pipe("", set+" PW=two", 0, "version 2")
+			h.wantEnv(fmt.Sprint("p", i), "web", "PW=two", "URL=db://u:two@db")
 		}
 	})
 }
@@ -38,7 +39,10 @@ func TestEnvFileValueThatAnotherTaskHasInItsJob(t *testing.T) {
 			"  web: {image: "+kubeImage+", env_file: .env}")
 		h.pipe("", "apply -f $TMP/compose.yml", 0, "")
 
-		h.pipe("", "job env set shop MODE=b --detach", 1, "task db/db would keep the current value of MODE")
-		h.pipe("", "job env set shop MODE=b --task web --detach", 0, "version 1")
+		h.pipe("", "job env set shop MODE=b --detach", 0, "version 1")
+		h.wantEnv("shop", "db", "MODE=b")
+		h.pipe("", "job env set shop MODE=c --task web --detach", 0, "version 2")
+		h.wantEnv("shop", "db", "MODE=b")
+		h.wantEnv("shop", "web", "MODE=c")
 	})
 }

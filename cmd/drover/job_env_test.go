@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"strings"
@@ -28,17 +29,143 @@ func (h *storyCluster) wantEnvFile(job, group, want string) {
 	}
 }
 
+// wantEnv checks what the first task of a group gets, as NAME=value. A name alone must be missing.
+func (h *storyCluster) wantEnv(job, group string, want ...string) {
+	h.t.Helper()
+	j, _, err := h.api.Job(h.t.Context(), job, api.QueryOptions{})
+	if err != nil {
+		h.t.Fatal(err)
+	}
+
+	task, block := j.Group(group).Tasks[0], regexp.MustCompile(`droverSecretEnv "([^"]+)" false "(\w+)"`)
+	env, assigned := map[string]string{}, map[string]string{}
+	var references []string
+	for _, m := range block.FindAllStringSubmatch(fmt.Sprint(task.Templates), -1) {
+		v, _, err := h.api.Variable(h.t.Context(), m[1], nil, api.QueryOptions{})
+		if err != nil {
+			h.t.Fatal(err)
+		}
+		for name, value := range v.Items {
+			references = append(references, "${secret."+m[2]+"."+name+"}", value)
+		}
+		if m[2] == "env_set" {
+			assigned = v.Items
+		} else if strings.Contains(fmt.Sprint(task.Templates), `EnvAll "`+m[1]) {
+			env = v.Items
+		}
+	}
+	for name, value := range task.Env {
+		env[name] = strings.NewReplacer(references...).Replace(value)
+	}
+	maps.Copy(env, assigned)
+
+	for _, pair := range want {
+		name, value, isSet := strings.Cut(pair, "=")
+		if got, found := env[name]; got != value || found != isSet {
+			h.t.Errorf("group %s gets %v, want %s", group, env, pair)
+		}
+	}
+}
+
+func TestEnvChangesSurviveDeploys(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready().asDeveloper()
+		h.pipe("", "deploy "+kubeImage+" --name shop --port 80 --env MODE=own --env OLD=1 --env a.b=1 --detach", 0, "")
+		h.pipe("", "job env set shop MODE=sesame NEW=1 --detach", 0, "version 1")
+		h.pipe("", "job env unset shop OLD --detach", 0, "version 2")
+		h.pipe("", "job env unset shop TYPO", 1, "has no variable TYPO")
+		if strings.Contains(h.must("job", "inspect", "shop"), "sesame") {
+			t.Error("the job shows the value")
+		}
+
+		h.pipe("", "deploy --name shop --check-path /up --env MORE=1 --detach", 0, "keeps MODE, NEW, OLD")
+		h.pipe("", "deploy --name shop --check-path /up --detach", 0, "unchanged")
+		h.pipe(h.must("job", "inspect", "shop"), "job run - --detach", 0, "unchanged")
+		h.changeSetting("shop", settingChange{Group: "shop", AddHost: "a.test"}, isChanged, "ingress")
+		h.wantEnv("shop", "shop", "MODE=sesame", "NEW=1", "OLD", "MORE=1")
+
+		h.pipe("KEY=first", "deploy --name shop --env-file - --env MODE=edited --detach", 0, "")
+		h.pipe("", "job env set shop KEY=second --detach", 0, "")
+		h.pipe("KEY=first", "deploy --name shop --env-file - --detach", 0, "unchanged")
+		h.wantEnv("shop", "shop", "MODE=edited", "NEW=1", "KEY=second")
+
+		h.pipe("", "job env unset shop KEY NEW --detach", 0, "")
+		h.pipe("", "deploy --name shop --count 2 --detach", 0, "")
+		h.pipe("KEY=first", "deploy --name shop --env-file - --detach", 0, "unchanged")
+		h.wantEnv("shop", "shop", "KEY", "NEW")
+		h.pipe("KEY=third", "deploy --name shop --env-file - --detach", 0, "")
+		h.wantEnv("shop", "shop", "KEY=third")
+	})
+}
+
+func TestEnvChangesSurviveApplies(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies a project")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready().asDeveloper()
+		const apply, service = "apply -f $TMP/compose.yml", ": {image: " + kubeImage + ", environment: "
+		project := "name: shop\nservices:\n  db" + service + "{POSTGRES_PASSWORD: '${DB_PASSWORD}'}}\n  web" + service +
+			"{URL: 'db://u:${DB_PASSWORD}@db/${DB}', MODE: own, LEVEL: '${LEVEL}', API_KEY: '${API_KEY:-dev}', " +
+			"QUEUE: '${QUEUE}'}}\n"
+		h.file("compose.yml", project)
+		h.file(".env", "DB_PASSWORD=sesame-1\nDB=live\nLEVEL=info\nAPI_KEY=sesame-2\nQUEUE=mq://u:sesame-3@mq")
+		h.pipe("", apply, 0, "")
+
+		h.pipe("", "job env set shop POSTGRES_PASSWORD=other", 1, "DB_PASSWORD also contains")
+		h.pipe("", "job env set shop NEW=1", 1, "several tasks")
+		h.pipe("", "job env set shop DB_PASSWORD=rotated MODE=set LEVEL=debug QUEUE=mq://v:x@new --detach", 0, "")
+		h.pipe("", "job env set shop NEW=1 --task web --detach", 0, "")
+		h.pipe("", "job env unset shop API_KEY --detach", 0, "no longer keeps API_KEY")
+		want := []string{"URL=db://u:rotated@db/live", "MODE=set", "LEVEL=debug", "QUEUE=mq://v:x@new", "NEW=1", "API_KEY"}
+		h.wantEnv("shop", "web", want...)
+		h.wantEnv("shop", "db", "POSTGRES_PASSWORD=rotated", "NEW")
+
+		h.pipe("", apply+" --no-local", 0, "unchanged")
+		h.pipe("", apply, 0, "keeps API_KEY, DB_PASSWORD, MODE, NEW, QUEUE")
+		h.pipe("", apply, 0, "unchanged")
+		h.wantEnv("shop", "web", want...)
+
+		h.pipe("", "job env set shop DB=next --detach", 0, "at the next `drover apply`")
+		h.file("compose.yml", strings.Replace(project, "own", "edited", 1)+"  cron"+service+"{PW: '${DB_PASSWORD}'}}")
+		h.pipe("", apply, 0, "")
+		h.wantEnv("shop", "web", "URL=db://u:rotated@db/next", "MODE=edited", "NEW=1")
+		h.wantEnv("shop", "cron", "PW=rotated")
+
+		h.pipe("", "stack revert shop --to 0 --detach", 0, "")
+		h.file("compose.yml", project)
+		h.pipe("", apply, 0, "unchanged")
+		h.wantEnv("shop", "web", "URL=db://u:sesame-1@db/live", "MODE=own", "NEW")
+	})
+}
+
+func TestEnvChangesSurviveManifests(t *testing.T) {
+	tier.Slow(t, "starts an agent and applies manifests")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready().asDeveloper()
+		const apply, pod = "apply -f $TMP/app.yml --detach", "containers: [{name: c, image: " + kubeImage +
+			", env: [{name: MODE, value: own}]}]"
+		h.file("app.yml", "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {selector: "+
+			"{matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {"+pod+"}}}}\n---\n"+
+			"{apiVersion: batch/v1, kind: Job, metadata: {name: once}, spec: {template: {spec: "+
+			"{restartPolicy: Never, "+pod+"}}}}")
+		h.pipe("", apply, 0, "")
+
+		h.pipe("", "job env set once MODE=set", 1, "would run it again")
+		h.pipe("", "job env set web MODE=set --detach", 0, "version 1")
+		h.pipe("", apply, 0, "keeps MODE")
+		h.pipe("", "job env set web MODE=set --detach", 0, "unchanged at version 1")
+		h.wantEnv("web", "web", "MODE=set")
+	})
+}
+
 func TestEnvFileValueOfDeployedJob(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
 		h.pipe("", "deploy "+kubeImage+" --name shop --env MODE=own --detach", 0, "")
-		h.pipe("", "job env set shop KEY=x", 1, "has no env file")
 		h.pipe("KEY=first\nURL=db\nMODE=file", "deploy --name shop --env-file - --detach", 0, "")
 
 		if got := h.must("job", "env", "list", "shop", "-o", "name"); got != "KEY\nURL\n" {
 			t.Errorf("got the names %q, want KEY and URL", got)
 		}
-		h.pipe("", "job env set shop MODE=x", 1, "does not get MODE from its env file")
 		h.pipe("", "job env set shop A#B=x", 1, "cannot be the name")
 
 		h.pipe("second\n", "job env set shop KEY=- NEW=1 --detach", 0, "version 2")
@@ -75,7 +202,7 @@ func TestEnvFileValueOfProject(t *testing.T) {
 		}
 		h.pipe("", "job env list shop "+viewer, 1, "permission denied")
 		h.pipe("", "job env set shop PORT=81", 1, "different values of PORT")
-		h.pipe("", "job env set shop NEW=1", 1, "Add it to the file")
+		h.pipe("", "job env set shop NEW=1", 1, "has several tasks")
 		h.pipe("", "job env set shop KEY=1 --task mail", 1, `no task "mail"`)
 
 		h.pipe("", "job env set shop KEY=second PORT=81 --task web --detach", 0, "")
@@ -90,7 +217,8 @@ func TestEnvFileValueOfProject(t *testing.T) {
 
 		h.pipe("", "job env set shop KEY=third --detach", 0, "")
 		h.file(".env", "KEY=first\nPORT=80")
-		h.pipe("", apply, 0, "submit the current values\n")
+		h.pipe("", apply, 0, "keeps KEY")
+		h.wantEnvFile("shop", "web", "map[KEY:third PORT:80]")
 	})
 }
 
@@ -106,7 +234,7 @@ func TestEnvFileValueDoesNotRepeatAFailure(t *testing.T) {
 			}
 			h.pipe(strings.Replace(string(text), "auto_revert", "# auto_revert", 1), "job run -", code, "")
 		}
-		const set, allowed = "job env set web KEY=x", "has no env file"
+		const set, allowed = "job env unset web KEY", "has no variable KEY"
 
 		run(`config {; run_for = "1ms"; exit_code = 1; }`, 1)
 		h.pipe("", set, 1, allowed)

@@ -126,3 +126,24 @@ func (e *editor) editSecretBlock(env map[string]string) error {
 	}
 	return nil
 }
+
+// undoEnvChanges gives a job the variables of its file back. The file lacks what `drover job env` has changed outside
+// the env file, and the leader repeats that in each submitted job.
+func undoEnvChanges(j, declared *state.Job) {
+	isAssigned := func(t state.Template) bool { return t.DestPath == "secrets/.env_set.env" }
+	for _, g := range declared.TaskGroups {
+		for _, own := range g.Tasks {
+			t := findTask(j, g.Name+"/"+own.Name)
+			if t == nil {
+				continue
+			}
+
+			if len(own.Env) > 0 {
+				env := maps.Clone(own.Env)
+				maps.Copy(env, t.Env)
+				t.Env = env
+			}
+			t.Templates = slices.DeleteFunc(slices.Clone(t.Templates), isAssigned)
+		}
+	}
+}

@@ -105,6 +105,10 @@ func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateR
 
 	spec := *req.Job
 	spec.ClearClusterFields()
+	spec.TaskGroups = slices.Clone(spec.TaskGroups)
+	for i := range spec.TaskGroups {
+		spec.TaskGroups[i].Tasks = slices.Clone(spec.TaskGroups[i].Tasks)
+	}
 	e := &editor{
 		JobSettings: req.Settings, parse: parse, job: &spec, level: req.Level,
 		volumeName: req.VolumeName(), unpooled: req.Unpooled,
@@ -308,6 +312,7 @@ func (e *editor) load(source *state.Submission) (*hclwrite.File, *state.Job, err
 		return nil, nil, uneditable("its job file has no job block")
 	}
 	e.jobBlock = block{file.Body().Blocks()[i], e}
+	undoEnvChanges(e.job, declared)
 	return file, declared, nil
 }
 
