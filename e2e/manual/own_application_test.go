@@ -21,11 +21,10 @@ const (
 	appRollBack = "change-an-application.md: Roll back"
 	appUndo     = "change-an-application.md: Undo a migration"
 	appRemove   = "change-an-application.md: Remove everything"
-	appWorkflow = "deploy-from-ci.md: The workflow"
 )
 
 var appSections = []string{
-	appWrite, appDescribe, appRelease, appLook, appMigrate, appFail, appRollBack, appUndo, appRemove, appWorkflow,
+	appWrite, appDescribe, appRelease, appLook, appMigrate, appFail, appRollBack, appUndo, appRemove,
 }
 
 const (

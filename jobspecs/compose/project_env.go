@@ -137,7 +137,7 @@ func (v *variables) addProjectEnv(env types.Mapping, file string, lookup func(st
 	if len(sops.EnvCiphertexts(text)) > 0 {
 		from.digest = textDigest(text)
 	}
-	isUnchanged := false
+	isUnchanged := v.isUnchanged(state.InputEnvFile, Source{Name: file, Text: text}) // services may read it too
 	for key, kept := range v.kept {
 		isOwn := key.kind == state.InputVariable && kept.Source == v.nameOf(file)
 		isUnchanged = isUnchanged || (isOwn && from.digest != "" && kept.Digest == from.digest)
