@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apply/inputs"
 	"github.com/drover-io/drover/apply/overrides"
+	"github.com/drover-io/drover/apply/plan"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/state/feature"
@@ -20,7 +22,13 @@ import (
 func readInputs(c *call, snap *state.Snapshot) (*api.ProjectInputs, error) {
 	namespace := c.opts.namespace
 	out := &api.ProjectInputs{Level: snap.Level(), MayFill: c.grant.Allows(api.CapVolumeWrite, namespace)}
-	j := snap.Job(namespace, c.id())
+	j, stack := snap.Job(namespace, c.id()), c.id()
+	if j != nil {
+		stack = cmp.Or(j.Stack, stack)
+	}
+	if k := snap.Stack(namespace, stack); k != nil {
+		out.StackModifyIndex = k.ModifyIndex
+	}
 	if j == nil {
 		return out, nil
 	}
@@ -33,7 +41,7 @@ func readInputs(c *call, snap *state.Snapshot) (*api.ProjectInputs, error) {
 		return nil, err
 	}
 
-	out.Job, out.Kept = snap.DatedJob(j), kept.Masked()
+	out.Job, out.Kept, out.Filled = snap.DatedJob(j), kept.Masked(), plan.Filled(snap, j)
 	if !j.Purge {
 		out.Release = snap.Release(j)
 		out.Release.Inputs = nil

@@ -30,6 +30,7 @@ const (
 type pinEnvelope struct {
 	Jobs        []json.RawMessage
 	Pin, Stack  string
+	Project     string
 	Group, Task string
 	Variables   []api.Variable
 	Logins      []api.PendingLogin
@@ -41,7 +42,9 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 		return nil, err
 	}
 
-	req := &api.JobPinRequest{Pin: body.Pin, Stack: body.Stack, Group: body.Group, Task: body.Task, Logins: body.Logins}
+	req := &api.JobPinRequest{
+		Pin: body.Pin, Stack: body.Stack, Project: body.Project, Group: body.Group, Task: body.Task, Logins: body.Logins,
+	}
 	var size state.ApplySize
 	for _, raw := range body.Jobs {
 		job, _, err := c.parseJob(raw, "")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply"
+	"github.com/drover-io/drover/images/pinning"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
@@ -72,6 +73,9 @@ type jobNotes struct {
 	warnings []string
 	pins     []api.ImagePin
 	secrets  []api.PlannedSecret
+
+	newerImages map[string]string // by service; see pinning.KeepBuilds
+	volumeNodes map[string]string // in a dry run, where new volumes would be
 }
 
 // parseApply parses and authorizes the jobs of an apply request.
@@ -104,6 +108,11 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		if err != nil {
 			return cmd, nil, err
 		}
+		if a.Project != nil {
+			var pins []api.ImagePin
+			pins, kept.newerImages = pinning.KeepBuilds(snap.Job(job.Namespace, job.ID), job, a.Project, req.Pin)
+			kept.pins = append(pins, kept.pins...)
+		}
 		release, keptFiles, err := a.record(snap, job)
 		if err != nil {
 			return cmd, nil, err
@@ -115,11 +124,13 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		cmd.Variables = append(cmd.Variables, values.writes...)
 
 		text, extra := storableSubmission(a.Submission)
-		warnings = slices.Concat(warnings, kept.warnings, keptFiles, values.warnings, extra)
+		kept.warnings = slices.Concat(warnings, kept.warnings, keptFiles, values.warnings, extra,
+			c.s.b.Decider.Warnings(snap, job))
+		kept.secrets = values.plan
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{
 			Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text, Release: release,
 		})
-		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), kept.pins, values.plan})
+		notes = append(notes, kept)
 	}
 
 	if err := c.completeSet(snap, req, &cmd, notes); err != nil {
@@ -168,10 +179,12 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 		return c.applyOnlySecrets(req)
 	}
 
-	cmd, notes, err := c.parseApply(req)
+	d, err := c.decideApply(req, false)
 	if err != nil {
-		return nil, err
+		return c.repeatApply(req, err)
 	}
+
+	cmd, notes := d.cmd, d.notes
 	if cmd.Source, err = c.sourceApply(cmd); err != nil {
 		return nil, err
 	}
@@ -199,23 +212,17 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 		return nil, applyError(err)
 	}
 
-	var jobs []state.JobKey
-	for _, a := range cmd.Jobs {
-		jobs = append(jobs, state.JobKey{Namespace: a.Job.Namespace, ID: a.Job.ID})
-	}
-	out := c.applyResponse(jobs)
+	out := c.applyResponse(keysOf(jobsOf(cmd)), cmd.Stops...)
+	out.Plan = c.describe(req, d, c.s.b.State.Snapshot())
+	out.Plan.Prerequisites = missing
 	c.pruneValues(cmd)
-	out.Plan.Secrets, out.Plan.Prerequisites = req.secrets.plan, missing
+	c.pruneCopies(d)
 	for i := range out.Jobs {
-		out.Plan.Secrets = append(out.Plan.Secrets, notes[i].secrets...)
-		out.Jobs[i].Warnings = notes[i].warnings
-		out.Jobs[i].Pins = notes[i].pins
+		out.Jobs[i].Warnings, out.Jobs[i].Pins = notes[i].warnings, notes[i].pins
 	}
 	if cmd.Source == nil && len(out.Jobs) > 0 {
-		out.Jobs[0].Warnings = append(out.Jobs[0].Warnings, overrideWarnings(c.s.b.State.Snapshot(), jobs)...)
-	}
-	for _, s := range cmd.Stops {
-		out.Stopped = append(out.Stopped, state.JobKey{Namespace: s.Namespace, ID: s.ID})
+		overridden := overrideWarnings(c.s.b.State.Snapshot(), keysOf(jobsOf(cmd)))
+		out.Jobs[0].Warnings = append(out.Jobs[0].Warnings, overridden...)
 	}
 	return out, nil
 }
@@ -258,7 +265,7 @@ func applyError(err error) error {
 }
 
 // applyResponse describes what the write at c.index did to jobs.
-func (c *call) applyResponse(jobs []state.JobKey) *api.ApplyResponse {
+func (c *call) applyResponse(jobs []state.JobKey, stops ...state.JobAt) *api.ApplyResponse {
 	snap := c.s.b.State.Snapshot()
 	out := &api.ApplyResponse{Jobs: []api.JobRegisterResponse{}, Stopped: []state.JobKey{}, Index: c.index,
 		RequestID: c.requestID}
@@ -272,43 +279,10 @@ func (c *call) applyResponse(jobs []state.JobKey) *api.ApplyResponse {
 		}
 		out.Jobs = append(out.Jobs, *c.registerResponse(res))
 	}
+	for _, s := range stops {
+		out.Stopped = append(out.Stopped, state.JobKey{Namespace: s.Namespace, ID: s.ID})
+	}
 	return out
-}
-
-func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
-	if req.hasOnlySecrets() {
-		plan, err := c.planOnlySecrets(req)
-		return &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}, Plan: plan}, err
-	}
-
-	cmd, notes, err := c.parseApply(req)
-	if err != nil {
-		return nil, err
-	}
-	snap := c.s.b.State.Snapshot()
-	c.index = snap.Index()
-	if cmd.Origins != nil {
-		cmd.Origins.Index = c.index // concurrent changes do not fail a plan
-	}
-	for _, a := range cmd.Jobs {
-		snap = c.withClaims(snap, a.Job)
-	}
-	views, err := c.s.b.Decider.PlanApply(snap, cmd, cmd.Time)
-	if err != nil {
-		return nil, applyError(err)
-	}
-	out := &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}}
-	snap = withVariables(snap, cmd)
-	out.Plan.Secrets, out.Plan.Prerequisites = req.secrets.plan, c.missingFor(snap, req, jobsOf(cmd))
-	for i, view := range views {
-		out.Plan.Secrets = append(out.Plan.Secrets, notes[i].secrets...)
-		c.redactPlan(view)
-		notes[i].warnings = append(notes[i].warnings, c.planWarnings(snap, cmd.Jobs[i].Job)...)
-		out.Jobs = append(out.Jobs, api.JobPlanResponse{PlanView: *view, Warnings: notes[i].warnings,
-			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job, c.s.date())})
-		c.describePlan(snap, &out.Jobs[i], cmd.Jobs[i])
-	}
-	return out, nil
 }
 
 // caveats returns the warnings that only a plan shows.

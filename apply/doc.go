@@ -8,6 +8,7 @@
 // registration get the same answer.
 //
 //	jobchange        describes the difference between two versions of a job
+//	plan             describes an apply, and refuses edits of a project that do not fit or move a service
 //	prereq           lists what a cluster lacks for a set of jobs
 //	applications     groups jobs into applications, and derives their views
 //	git/stacksource  derives the settings, status and problems of a stack that follows Git

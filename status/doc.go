@@ -12,6 +12,7 @@
 //   - failfast: the faults of a new version that waiting does not fix
 //   - condition: turns the results of an agent's recurring work into its conditions
 //   - netview: changed services, lost endpoints and withheld names, from the network table
+//   - routeurl: the URLs of ingress routes
 //   - order: the keys and comparisons that the deciders share
 //
 // The results for jobs are never stored; their types are in state/view_job_condition.go and state/view_verdict.go. A

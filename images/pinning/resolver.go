@@ -243,14 +243,16 @@ func (r *Resolver) decide(
 // of the stored job, if any, and hasTag is as for storedDigest. The submission must neither pass an old build off as
 // the tag's, nor take the digests from a job that has them.
 func (r *Resolver) mayStayUnresolved(req *api.JobPinRequest, j *state.Job, x tag, hasTag bool) bool {
-	_, podKeepsBuild := PodDigest(r.Snapshot, j, j.Group(x.TaskGroup).Task(x.Task))
+	task := j.Group(x.TaskGroup).Task(x.Task)
+	_, podKeepsBuild := PodDigest(r.Snapshot, j, task)
+	serviceKeepsBuild := req.Project == j.ID && !alwaysPulls(task) // see KeepBuilds
 	onlyNodesCanAsk := x.query.incomplete && !x.query.withheld && x.query.answer.Code != ""
 
 	switch {
 	case req.Pin == api.PinRequired, req.Task != "" && hasTag: // a request for one task asks for the current build
 		return false
 	case x.Digest != "":
-		return podKeepsBuild
+		return podKeepsBuild || serviceKeepsBuild
 	case hasTag, onlyNodesCanAsk:
 		return true
 	}

@@ -99,6 +99,11 @@ func TestOutcomes(t *testing.T) {
 		"outage, new tag":   {func(s *submission) { s.task.Config["image"] = image + "2" }, failed, 0},
 		"outage, kept":      {func(s *submission) { s.Pin = api.PinKeep }, kept, 0},
 
+		"outage, project": {func(s *submission) { s.Project = s.Jobs[0].ID }, kept, 1},
+		"outage, project that pulls": {func(s *submission) {
+			s.Project, s.task.Config["force_pull"] = s.Jobs[0].ID, true
+		}, failed, 0},
+
 		"outage, first run":           {(*submission).rename, image, 1},
 		"outage, first run, required": {func(s *submission) { s.rename(); s.Pin = api.PinRequired }, failed, 0},
 		"outage, first run from Git":  {func(s *submission) { s.rename(); s.Pin = api.PinKeep }, failed, 0},

@@ -48,13 +48,14 @@ type applyOptions struct {
 
 	storedProject *state.Job    // nil if the project is new
 	storedRelease state.Release // its record
+	filled        []string      // its volumes that need no fill
+	stackIndex    uint64        // of the stack that it is in, or would create
 	pull          bool
 	keepFiles     []string
 	projectInput  compose.Input
 	noLocal       bool
-	namesFiles    bool              // the Compose files are not the defaults of a directory
-	keptFiles     bool              // they are those of the last apply
-	copyNodes     map[string]string // see planCopies
+	namesFiles    bool // the Compose files are not the defaults of a directory
+	keptFiles     bool // they are those of the last apply
 }
 
 // converts reports whether the input has manifests or a Compose project.
@@ -206,9 +207,6 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 // checkSet makes the checks that precede the first write.
 func (o *applyOptions) checkSet(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
 	if err := o.checkGitCopies(); err != nil {
-		return err
-	}
-	if err := o.checkFit(ctx, a, c, s); err != nil {
 		return err
 	}
 	return o.checkConfirmed(ctx, a, c, s)

@@ -51,9 +51,6 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	if err != nil {
 		return err
 	}
-	if err := o.printFills(ctx, a, c); err != nil {
-		return err
-	}
 
 	// A job whose file cannot be read would appear to have no file.
 	o.prune = o.prune && len(files.invalid) == 0
@@ -103,7 +100,23 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 		list.addUnplaced(plan.Jobs[i].Explanation)
 		list.addUnplaced(unplacedLater(planned[i].job, &plan.Jobs[i].PlanView))
 	}
-	return o.checkFit(ctx, a, c, s)
+	return nil
+}
+
+// unplacedLater explains the groups that will fit nowhere, although the first step of the plan does not show that.
+func unplacedLater(j *state.Job, plan *state.PlanView) *state.Explanation {
+	e := &state.Explanation{Namespace: j.Namespace, JobID: j.ID}
+	if plan.Outcome == nil {
+		return e
+	}
+
+	for _, g := range plan.Outcome.Unplaced {
+		shows := func(p state.GroupPlan) bool { return p.TaskGroup == g.TaskGroup && p.Unplaced > 0 }
+		if !slices.ContainsFunc(plan.Groups, shows) {
+			e.Groups = append(e.Groups, g)
+		}
+	}
+	return e
 }
 
 // reject moves the files that have an entry in problems to the invalid ones.

@@ -100,14 +100,11 @@ func (o *applyOptions) checkConfirmed(ctx context.Context, a *cli.App, c *api.Cl
 
 	isStored := func(j api.ApplyJob) bool { return j.JobModifyIndex > 0 }
 	if s.StackModifyIndex == 0 && !slices.ContainsFunc(s.Jobs, isStored) {
-		if plan, err := c.PlanApply(ctx, &s.ApplyRequest); err != nil || !hasSecret(plan.Plan, api.PlanUpdate) {
+		if plan, err := s.plan(ctx, c); err != nil || !hasSecret(plan.Plan, api.PlanUpdate) {
 			return err
 		}
 	}
 
-	if err := o.printFills(ctx, a, c); err != nil {
-		return err
-	}
 	plan, err := s.printPlan(ctx, a, c, &o.file)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,20 +14,24 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 )
 
 // jobSet is a set of jobs to apply together, with the modify indexes that they had when the set was built.
 type jobSet struct {
 	api.ApplyRequest
-	pins   [][]api.ImagePin // image pins of each job
-	prune  bool
-	listed []api.JobListItem // the stored jobs of the namespaces
+	pins    [][]api.ImagePin // image pins of each job
+	prune   bool
+	listed  []api.JobListItem      // the stored jobs of the namespaces; see isProjectAlone
+	planned *api.ApplyPlanResponse // see plan
 
 	// Only for manifests and Compose projects.
-	orphans   []string // Compose services to stop
-	images    []imageChange
+	orphans   []string           // Compose services to stop
 	logins    []api.PendingLogin // of new and changed pull secrets
+	project   *state.Job
+	fills     []compose.Fill // that may be due
+	mayFill   bool           // the token has the capability
 	checklist checklist
 }
 
@@ -45,23 +50,21 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 	for _, f := range files {
 		req.Jobs = append(req.Jobs, f.job)
 	}
-	switch s.Pin = o.pin.Mode(); s.Pin {
-	case api.PinOff:
-		o.keepImagesUnresolved()
-	case api.PinKeep:
+	if s.Pin == api.PinKeep {
 		req.Stack = o.stack
 	}
-	if s.pins, err = o.pinImages(ctx, a, c, req); err != nil {
+	if o.projectJob != nil && !o.pull {
+		req.Project = o.projectJob.ID
+	}
+	if s.pins, err = o.pin.Pin(ctx, a, c, req); err != nil {
 		return nil, err
 	}
 
-	for i, j := range req.Jobs {
-		unresolved := o.pin.Unresolved(j)
-		if j == o.projectJob {
-			s.pins[i] = o.keepImages(s, s.pins[i])
-			s.images = append(s.images, o.replacedImages()...)
+	for i, j := range s.Jobs {
+		if j.Project != nil { // the response has those that hold
+			j.Project.Pins, s.pins[i] = s.pins[i], nil
 		}
-		s.pins[i] = append(s.pins[i], unresolved...)
+		s.pins[i] = append(s.pins[i], o.pin.Unresolved(j.Job)...)
 	}
 	o.completeReleases(ctx, files)
 	return s, nil
@@ -71,7 +74,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 // which other jobs to stop.
 func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFile) (*jobSet, error) {
 	s := &jobSet{prune: o.prune, orphans: o.orphans, ApplyRequest: o.newRequest()}
-	s.Stack = o.stack
+	s.Stack, s.Pin = o.stack, o.pin.Mode()
 	namespaces := map[string]bool{}
 	var jobs []*state.Job
 	for _, f := range files {
@@ -84,27 +87,16 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 				strings.Join(cli.SortedKeys(namespaces), ", "))
 		}
 		s.Namespace = jobs[0].Namespace
-		stack, _, err := c.Stack(ctx, o.stack, api.QueryOptions{Namespace: s.Namespace})
-		switch {
-		case err == nil:
-			s.StackModifyIndex = stack.ModifyIndex
-		case !cli.IsNotFound(err):
-			return nil, err
-		}
 	}
+	if o.isProjectAlone(jobs) {
+		s.StackModifyIndex = o.stackIndex
+	} else if err := s.readStored(ctx, c, cli.SortedKeys(namespaces), jobs); err != nil {
+		return nil, err
+	}
+
 	stored := map[state.JobKey]api.JobListItem{}
-	for _, ns := range cli.SortedKeys(namespaces) {
-		list, _, err := api.All(ctx, c.Jobs, api.QueryOptions{Namespace: ns})
-		if err != nil {
-			return nil, err
-		}
-		s.listed = append(s.listed, list...)
-		for _, j := range list {
-			stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = j
-		}
-		if o.prune {
-			s.addPruned(list, jobs)
-		}
+	for _, j := range s.listed {
+		stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = j
 	}
 	for i, j := range jobs {
 		modifyIndex := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
@@ -114,7 +106,8 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 
 		// The conversion depends on the version that it has read.
 		if applied := &s.Jobs[i]; j == o.projectJob {
-			applied.Project = &api.ProjectValues{Inputs: o.project.Inputs, Values: o.project.Values}
+			applied.Project = &api.ProjectValues{Inputs: o.project.Inputs, Values: o.project.Values, Pull: o.pull}
+			s.project, s.fills, s.mayFill = j, o.fills(), !o.projectInput.KeepCopies
 			if applied.JobModifyIndex = 0; o.storedProject != nil {
 				applied.JobModifyIndex = o.storedProject.JobModifyIndex
 			}
@@ -122,6 +115,46 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 	}
 	s.Manifests = o.manifestsOf(s)
 	return s, o.checkSkipped(ctx, c, s)
+}
+
+// isProjectAlone reports whether a set has only a project in its usual stack, so that its inputs have told all that the
+// set needs to know of the cluster.
+func (o *applyOptions) isProjectAlone(jobs []*state.Job) bool {
+	j := o.storedProject
+	needsList := o.prune || o.git != nil || j == nil || j.Stop
+	return !needsList && len(jobs) == 1 && jobs[0] == o.projectJob && o.stack == cmp.Or(j.Stack, j.ID)
+}
+
+// readStored reads the index of the set's stack and the jobs of its namespaces, and finds those to prune.
+func (s *jobSet) readStored(ctx context.Context, c *api.Client, namespaces []string, jobs []*state.Job) error {
+	if s.Stack != "" {
+		switch stack, _, err := c.Stack(ctx, s.Stack, api.QueryOptions{Namespace: s.Namespace}); {
+		case err == nil:
+			s.StackModifyIndex = stack.ModifyIndex
+		case !cli.IsNotFound(err):
+			return err
+		}
+	}
+
+	for _, ns := range namespaces {
+		list, _, err := api.All(ctx, c.Jobs, api.QueryOptions{Namespace: ns})
+		if err != nil {
+			return err
+		}
+		s.listed = append(s.listed, list...)
+	}
+	if s.prune {
+		s.addPruned(s.listed, jobs)
+	}
+	return nil
+}
+
+// plan returns the cluster's plan for the set, or its refusal. It asks only once.
+func (s *jobSet) plan(ctx context.Context, c *api.Client) (_ *api.ApplyPlanResponse, err error) {
+	if s.planned == nil {
+		s.planned, err = c.PlanApply(ctx, &s.ApplyRequest)
+	}
+	return s.planned, err
 }
 
 // addPruned adds the jobs in list that have no file to s.Stops. Child jobs are skipped because they belong to their
@@ -143,16 +176,18 @@ func (s *jobSet) addPruned(list []api.JobListItem, jobs []*state.Job) {
 func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files *job.FileOptions) (
 	*api.ApplyPlanResponse, error,
 ) {
-	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
+	plan, err := s.plan(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	printVariables(a, plan.Plan, "would be")
+	s.printFills(a.Out, plan.Plan)
 	printSecrets(a.Out, plan.Plan, "would be")
 
 	var added, changed, unchanged, unplaced, nowhere int
 	for i := range plan.Jobs {
 		view, id := &plan.Jobs[i], s.Jobs[i].Job.ID
+		unchecked := job.UncheckedImages(slices.Concat(s.pins[i], view.Pins))
 		switch {
 		case view.JobModifyIndex == 0:
 			added++
@@ -167,9 +202,9 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files
 		case hasSecret(plan.Plan, api.PlanCreate, api.PlanUpdate) && replacesAny(view.Groups):
 			changed++
 			fmt.Fprintf(a.Out, "Job %q would get the changed Secrets.\n", id)
-		case job.UncheckedImages(s.pins[i]) != "":
+		case unchecked != "":
 			unchanged++
-			fmt.Fprintf(a.Out, "Job %q is unchanged, but %s.\n", id, job.UncheckedImages(s.pins[i]))
+			fmt.Fprintf(a.Out, "Job %q is unchanged, but %s.\n", id, unchecked)
 		default:
 			unchanged++
 			fmt.Fprintf(a.Out, "Job %q is unchanged.\n", id)
@@ -190,7 +225,7 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client, files
 			}
 		}
 	}
-	s.printImages(a.Out)
+	s.printImages(a.Out, plan.Plan)
 	s.printPruned(a.Out)
 	if s.stopped() != "" {
 		fmt.Fprintf(a.Out, "%s would be stopped.\n", s.stopped())
@@ -257,8 +292,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 	}
 
 	printSecrets(a.Out, resp.Plan, "was")
-	s.printImages(a.Out)
-	o.pruneCopies(ctx, a, c)
+	s.printImages(a.Out, resp.Plan)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)

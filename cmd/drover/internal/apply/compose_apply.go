@@ -148,7 +148,7 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 	if err := o.recordCheckout(ctx, c, o.projectFile(files).release); err != nil {
 		return err
 	}
-	if err := o.buildProject(ctx, a); err != nil {
+	if err := o.buildProject(ctx, a, files.valid); err != nil {
 		return err
 	}
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -59,7 +60,7 @@ func sameImage(a, b string) bool {
 }
 
 // buildProject builds the project's images, and pins its tasks to them.
-func (o *applyOptions) buildProject(ctx context.Context, a *cli.App) error {
+func (o *applyOptions) buildProject(ctx context.Context, a *cli.App, files []jobFile) error {
 	builds := o.projectBuilds()
 	if len(builds) == 0 {
 		return nil
@@ -68,10 +69,7 @@ func (o *applyOptions) buildProject(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	current, err := o.currentImages(ctx, c)
-	if err != nil {
-		return err
-	}
+	current := imagesOf(o.storedProject)
 
 	if o.build.never {
 		if err := keepBuilds(ctx, c, builds, current); err != nil || o.git == nil {
@@ -84,11 +82,14 @@ func (o *applyOptions) buildProject(ctx context.Context, a *cli.App) error {
 			b.Image = "" // an import with that name would replace the image of other jobs, in all namespaces
 		}
 	}
-	if o.dryRun {
-		assumeBuilds(a, builds, current)
+	if assumeBuilds(builds, current); o.dryRun {
+		printBuilds(a.Out, builds)
 		return nil
 	}
 
+	if err := o.checkBeforeBuilds(ctx, c, files); err != nil {
+		return err
+	}
 	if err := builder.Run(ctx, a, c, builds...); err != nil {
 		return fmt.Errorf("nothing was applied: %w\n  To use images that are already built, add --no-build", err)
 	}
@@ -158,36 +159,46 @@ func isMissing(ctx context.Context, c *api.Client, b *builder.Build) (bool, erro
 	return slices.ContainsFunc(answers, missing), err
 }
 
-// currentImages returns the images of the project's stored job, by task.
-func (o *applyOptions) currentImages(ctx context.Context, c *api.Client) (map[string]string, error) {
+// imagesOf returns the images of a job, which may be nil, by task.
+func imagesOf(j *state.Job) map[string]string {
 	images := map[string]string{}
-	stored, _, err := c.Job(ctx, o.projectJob.ID, api.QueryOptions{Namespace: o.projectJob.Namespace})
-	if cli.IsNotFound(err) {
-		return images, nil
-	} else if err != nil {
-		return nil, err
-	}
-
-	for _, g := range stored.TaskGroups {
+	for _, g := range cmp.Or(j, &state.Job{}).TaskGroups {
 		for _, t := range g.Tasks {
 			images[t.Name], _ = t.TaskImage()
 		}
 	}
-	return images, nil
+	return images
 }
 
-// assumeBuilds lets a dry run plan with the current builds, or with a digest of zeros where there is none.
-func assumeBuilds(a *cli.App, builds []*builder.Build, current map[string]string) {
+// checkBeforeBuilds returns the refusal that the files would get, so that no user waits for a build in vain.
+func (o *applyOptions) checkBeforeBuilds(ctx context.Context, c *api.Client, files []jobFile) error {
+	s, err := o.readSet(ctx, c, files)
+	if err != nil {
+		return err
+	}
+
+	if s.Pin != api.PinOff { // the other tags are resolved after the builds
+		s.Pin = api.PinKeep
+	}
+	_, err = s.plan(ctx, c)
+	return err
+}
+
+// assumeBuilds lets a plan use the current builds, or a digest of zeros where there is none.
+func assumeBuilds(builds []*builder.Build, current map[string]string) {
+	for _, b := range builds {
+		unknown := cmp.Or(b.Image, builder.Pending) + "@sha256:" + strings.Repeat("0", 64)
+		setImage(b, cmp.Or(current[b.Tasks[0].Task.Name], unknown))
+	}
+}
+
+func printBuilds(w io.Writer, builds []*builder.Build) {
 	for _, b := range builds {
 		verb := "import it"
 		if b.Pushes() {
 			verb = "push " + b.Image
 		}
-		fmt.Fprintf(a.Out, "Would build service %s and %s. The plan does not show changes of the image.\n", b.Service,
-			verb)
-
-		unknown := cmp.Or(b.Image, builder.Pending) + "@sha256:" + strings.Repeat("0", 64)
-		setImage(b, cmp.Or(current[b.Tasks[0].Task.Name], unknown))
+		fmt.Fprintf(w, "Would build service %s and %s. The plan does not show changes of the image.\n", b.Service, verb)
 	}
 }
 

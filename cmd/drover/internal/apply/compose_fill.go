@@ -14,7 +14,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/compose"
@@ -34,29 +33,33 @@ const quietFillPolls = 20
 type filler struct {
 	a       *cli.App
 	c       *api.Client
-	set     *api.ApplyRequest
+	set     *jobSet
 	job     *state.Job
-	nodes   map[string]string // see planCopies
-	timeout time.Duration     // for the wait for a node or another apply
-	fromGit bool              // the files have no owners
+	timeout time.Duration // for the wait for a node or another apply
+	fromGit bool          // the files have no owners
 }
 
-// fills omits those that only add owners if these mean nothing to containers, as with Docker Desktop and Git.
+// fills omits those of filled volumes. It also omits those that only add owners if these mean nothing to containers, as
+// with Docker Desktop and Git.
 func (o *applyOptions) fills() []compose.Fill {
+	ignoresOwners := runtime.GOOS != "linux" || o.git != nil
 	return slices.DeleteFunc(slices.Clone(o.project.Fills), func(f compose.Fill) bool {
-		return f.InJob && (runtime.GOOS != "linux" || o.git != nil)
+		return slices.Contains(o.filled, f.Volume) || (f.InJob && ignoresOwners)
 	})
 }
 
 // fillVolumes fills the new volumes of the Compose project, if the set has one.
 func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
-	if o.project == nil {
+	if len(s.fills) == 0 {
 		return nil
 	}
+	plan, err := s.plan(ctx, c) // a refused apply must leave no volume
+	if err != nil {
+		return err
+	}
 
-	f := filler{a: a, c: c, set: &s.ApplyRequest, job: o.projectJob, nodes: o.copyNodes, timeout: o.timeout,
-		fromGit: o.git != nil}
-	for _, fill := range o.fills() {
+	f := filler{a: a, c: c, set: s, job: s.project, timeout: o.timeout, fromGit: o.git != nil}
+	for _, fill := range s.dueFills(plan.Plan) {
 		switch err := f.fill(ctx, fill); {
 		case fill.InJob && errors.Is(err, api.ErrForbidden):
 			a.Warnf("%s will belong to the service's user, because copying its owner and mode "+
@@ -69,23 +72,31 @@ func (o *applyOptions) fillVolumes(ctx context.Context, a *cli.App, c *api.Clien
 	return nil
 }
 
-// printFills lists the volumes that fillVolumes would fill.
-func (o *applyOptions) printFills(ctx context.Context, a *cli.App, c *api.Client) error {
-	if o.project == nil {
-		return nil
-	}
+// dueFills returns the fills of the volumes that are new, or wait for their files.
+func (s *jobSet) dueFills(plan api.Plan) []compose.Fill {
+	return slices.DeleteFunc(slices.Clone(s.fills), func(f compose.Fill) bool {
+		v := plannedVolume(plan, f.Volume)
+		return v.Action != api.PlanCreate && !v.Unfilled
+	})
+}
 
-	for _, fill := range o.fills() {
-		v, err := filler{c: c, job: o.projectJob}.volume(ctx, fill.Volume)
-		switch {
-		case fill.InJob && errors.Is(err, api.ErrForbidden):
-		case err != nil:
-			return err
-		case v == nil || v.Unfilled:
-			fmt.Fprintf(a.Out, "Volume %q would be filled from %s.\n", fill.Volume, fill.Source)
+// plannedVolume returns a volume of a set with a project, which is in one namespace.
+func plannedVolume(plan api.Plan, name string) api.PlannedVolume {
+	for _, v := range plan.Volumes {
+		if v.Name == name && v.Action != api.PlanRemove {
+			return v
 		}
 	}
-	return nil
+	return api.PlannedVolume{}
+}
+
+// printFills lists the volumes that fillVolumes would fill.
+func (s *jobSet) printFills(w io.Writer, plan api.Plan) {
+	for _, fill := range s.dueFills(plan) {
+		if s.mayFill || !fill.InJob {
+			fmt.Fprintf(w, "Volume %q would be filled from %s.\n", fill.Volume, fill.Source)
+		}
+	}
 }
 
 // warnOfDroppedVolumes names the volumes whose data the next version of a project's job does not see.
@@ -141,6 +152,7 @@ func (f filler) fill(ctx context.Context, fill compose.Fill) error {
 		}
 
 		if polls == quietFillPolls {
+			f.set.planned = nil // its node may be down
 			fmt.Fprintf(f.a.Err, "Waiting for the node of the new volume %q, or for another apply. If %s shows a "+
 				"node that is down, run %s to use another.\n", fill.Volume, status,
 				wording.InlineCommand("volume delete --force", f.job.Namespace, fill.Volume))
@@ -174,42 +186,41 @@ func (f filler) step(ctx context.Context, fill compose.Fill) (done bool, err err
 	return f.upload(ctx, fill)
 }
 
-// create creates a volume on the node that the scheduler would choose for it.
+// create creates a volume on the node that the plan has for it.
 func (f filler) create(ctx context.Context, name string) (done bool, err error) {
-	plan, err := f.c.PlanApply(ctx, withScheduledRunning(*f.set))
+	plan, err := f.set.plan(ctx, f.c)
 	if err != nil {
 		return false, err
 	}
-	view := plan.Jobs[slices.IndexFunc(f.set.Jobs, func(j api.ApplyJob) bool {
-		return j.Job.ID == f.job.ID && j.Job.Namespace == f.job.Namespace
-	})]
-
-	nodeID, isNew := view.NewVolumes[name]
-	nodeID = cmp.Or(f.nodes[name], nodeID)
+	planned := plannedVolume(plan.Plan, name)
 
 	switch {
-	case isNew && nodeID == "":
-		if e := view.Explanation; e != nil {
-			for _, g := range e.Groups {
-				alloc.WriteReasons(f.a.Err, g.Reasons)
-			}
+	case planned.Unfilled: // it has been deleted since
+		f.set.planned = nil
+		return false, nil
+	case planned.Action != api.PlanCreate: // the job waits for its lost data
+		return true, nil
+	case planned.NodeID == "":
+		i := slices.IndexFunc(f.set.Jobs, func(j api.ApplyJob) bool { return j.Job == f.job })
+		for _, g := range cmp.Or(plan.Jobs[i].Explanation, &state.Explanation{}).Groups {
+			alloc.WriteReasons(f.a.Err, g.Reasons)
 		}
 		return false, errors.New("no node can run all services that are connected to it by volumes; " +
 			"check their resources, ports and constraints")
-	case isNew:
-		req := api.VolumeCreateRequest{Name: name, Namespace: f.job.Namespace, NodeID: nodeID, Unfilled: true}
-		if !f.job.StoresData(name) {
-			req.Type = api.VolumeTypeCreated
-		}
-		_, err = f.c.CreateVolume(ctx, req, api.WriteOptions{Namespace: f.job.Namespace})
 	}
 
-	// Another apply may have created it. If it neither exists nor is new, the job waits for its lost data.
-	v, readErr := f.volume(ctx, name)
-	if v != nil {
+	req := api.VolumeCreateRequest{Name: name, Namespace: f.job.Namespace, NodeID: planned.NodeID, Unfilled: true}
+	if !f.job.StoresData(name) {
+		req.Type = api.VolumeTypeCreated
+	}
+	if _, err = f.c.CreateVolume(ctx, req, api.WriteOptions{Namespace: f.job.Namespace}); err == nil {
 		return false, nil
 	}
-	return !isNew, errs.First(err, readErr)
+
+	if v, _ := f.volume(ctx, name); v != nil { // another apply has created it
+		return false, nil
+	}
+	return false, err
 }
 
 func (f filler) upload(ctx context.Context, fill compose.Fill) (done bool, err error) {

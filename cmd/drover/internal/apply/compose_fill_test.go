@@ -20,3 +20,17 @@ func TestOnlyWrittenVolumesAreMissed(t *testing.T) {
 		t.Errorf("got %q", out.String())
 	}
 }
+
+// jobMounting returns a job with a group for each argument, such as "db data dumps" for db with two volumes.
+func jobMounting(groups ...string) *state.Job {
+	j := &state.Job{Namespace: state.NamespaceDefault, ID: "shop"}
+	for _, text := range groups {
+		words := strings.Fields(text)
+		g := state.TaskGroup{Name: words[0], Count: 1, Volumes: map[string]state.VolumeRequest{}}
+		for _, name := range words[1:] {
+			g.Volumes[name] = state.VolumeRequest{Source: name, Create: name != "share"}
+		}
+		j.TaskGroups = append(j.TaskGroups, g)
+	}
+	return j
+}

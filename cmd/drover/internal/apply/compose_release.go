@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -45,21 +44,4 @@ func (o *applyOptions) explainFailedRelease(ctx context.Context, a *cli.App, c *
 		fmt.Fprintln(a.Out, "Services without data return to the previous release, if there is one. To return all "+
 			"services, run:", a.CommandLine("stack revert", j.Namespace, o.stack))
 	}
-}
-
-// withScheduledRunning returns a request in which each scheduled group has an allocation, so that its plan has a node
-// for their volumes.
-func withScheduledRunning(req api.ApplyRequest) *api.ApplyRequest {
-	req.Jobs = slices.Clone(req.Jobs)
-	for i := range req.Jobs {
-		j := *req.Jobs[i].Job
-		j.TaskGroups = slices.Clone(j.TaskGroups)
-		for k := range j.TaskGroups {
-			if g := &j.TaskGroups[k]; g.Schedule != nil {
-				g.Count, g.Schedule = 1, nil
-			}
-		}
-		req.Jobs[i].Job = &j
-	}
-	return &req
 }

@@ -70,7 +70,7 @@ func TestURLWithoutCertificateIsMarked(t *testing.T) {
 
 	for url, want := range map[string]string{
 		"https://a.org": missing, "https://a.org:8443/x": missing, "https://a.org.uk": unchecked,
-		"http://a.org": "", "https://b.org": "", "https://10.0.0.1:20000": "", "https://" + anyNode: unchecked,
+		"http://a.org": "", "https://b.org": "", "https://10.0.0.1:20000": "", "https://<any node>": unchecked,
 	} {
 		if got := describeURL(url, found); got != url+want {
 			t.Errorf("%s is shown as %s", url, got)

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,15 +12,11 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/entrypoint"
+	"github.com/drover-io/drover/status/routeurl"
 )
 
-const (
-	// anyNode stands for the host in the URL of a route that has no host name.
-	anyNode = "<any node>"
-	// maxPortURLs limits the URLs of published ports, of which every allocation has its own.
-	maxPortURLs = 3
-)
+// maxPortURLs limits the URLs of published ports, of which every allocation has its own.
+const maxPortURLs = 3
 
 // jobURLs is like readURLs, but prints an error as a warning, because it says nothing about the job.
 func jobURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job, allocs []api.AllocListItem) []string {
@@ -70,7 +65,7 @@ func readURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job,
 			return nil, err
 		}
 	}
-	if urls := routeURLs(withoutLocalRoutes(routes, entryPoints), entryPoints); len(urls) > 0 {
+	if urls := routeurl.Of(withoutLocalRoutes(routes, entryPoints), entryPoints); len(urls) > 0 {
 		return urls, nil
 	}
 	return portURLs(allocs), nil
@@ -79,63 +74,6 @@ func readURLs(ctx context.Context, r *cli.Query, c *api.Client, job *state.Job,
 func namesEntryPoint(r state.IngressRoute) bool {
 	name, _ := r.Route.EntryPoint()
 	return name != ""
-}
-
-// routeURLs returns the URLs of routes, preferring HTTPS.
-func routeURLs(routes []state.IngressRoute, entryPoints []state.EntryPoint) []string {
-	urls := map[string]bool{}
-	for _, r := range routes {
-		scheme, port := schemeAndPort(&r.Route, entryPoints)
-		parsed, err := r.Route.ParseRule()
-		switch {
-		case r.Inactive, r.NoPort, r.Route.SendsOn():
-		case r.TCP != 0:
-			urls[fmt.Sprintf("tcp://%s:%d", anyNode, r.TCP)] = true
-		case scheme == state.EntryTCP, scheme == state.EntryUDP:
-			urls[scheme+"://"+anyNode+port] = true
-		case err == nil:
-			for _, l := range parsed.Locations() {
-				if l.Path == "/" {
-					l.Path = ""
-				}
-				urls[scheme+"://"+cmp.Or(l.Host, anyNode)+port+l.Path] = true
-			}
-		}
-	}
-
-	return slices.DeleteFunc(cli.SortedKeys(urls), func(url string) bool {
-		address, plain := strings.CutPrefix(url, "http://")
-		return plain && urls["https://"+address]
-	})
-}
-
-// schemeAndPort returns how a route is reached. port is like ":8443", or empty if the scheme implies it.
-func schemeAndPort(r *state.Route, entryPoints []state.EntryPoint) (scheme, port string) {
-	name, scheme := r.EntryPoint()
-	secure := scheme == state.EntryHTTPS || r.Certificate != ""
-	if i := slices.IndexFunc(entryPoints, func(e state.EntryPoint) bool { return e.Name == name }); i >= 0 {
-		e := &entryPoints[i]
-		number := e.Ports[0]
-		if secure {
-			number = cmp.Or(e.TLSPort(), number)
-		}
-		secure = e.Serves(number, true) && (secure || !e.Serves(number, false))
-		if !r.IsHTTP() || !entrypoint.IsWebPort(number) {
-			port = fmt.Sprint(":", number)
-		}
-	} else if name != "" {
-		port = ":<port of " + name + ">"
-	}
-
-	switch {
-	case scheme == state.EntryPassthrough:
-		return state.EntryTLS, port
-	case !r.IsHTTP():
-		return scheme, port
-	case secure:
-		return state.EntryHTTPS, port
-	}
-	return state.EntryHTTP, port
 }
 
 // portURLs returns the URLs of the first published ports whose labels suggest HTTP.

@@ -1,14 +1,15 @@
-package apply
+package plan
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // jobMounting returns a job with a group for each argument, such as "db data dumps" for db with two volumes.
@@ -25,9 +26,23 @@ func jobMounting(groups ...string) *state.Job {
 	return j
 }
 
+func causeOf(err error) (c cause.Code) {
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		c = e.Cause
+	}
+	return c
+}
+
+func runningOn(node, group string) *state.Alloc {
+	return &state.Alloc{
+		AllocGroup: &state.AllocGroup{TaskGroup: group}, AllocNode: &state.AllocNode{NodeID: node},
+		DesiredStatus: state.DesiredRun,
+	}
+}
+
 func TestVolumesOnTwoNodesCannotBeConnected(t *testing.T) {
-	on := func(node string) *api.VolumeView { return &api.VolumeView{Volume: &state.Volume{}, NodeName: node} }
-	volumes := volumeMap{"data": on("m1"), "logs": on("m1"), "media": on("m2"), "a.copy/site": on("m2")}
+	on := func(node string) localVolume { return localVolume{node: node} }
+	volumes := volumeMap{"data": on("m1"), "logs": on("m1"), "media": on("m2"), "shop.copy/site": on("m2")}
 	apart, joined := jobMounting("db data", "app media"), jobMounting("db data dumps", "app media dumps")
 
 	for name, c := range map[string]struct {
@@ -40,24 +55,24 @@ func TestVolumesOnTwoNodesCannotBeConnected(t *testing.T) {
 		"network share":     {apart, jobMounting("db data share", "app media share"), false},
 		"already connected": {joined, joined, false},
 	} {
-		err := volumes.checkSplit(c.stored, c.next)
+		err := Project{old: c.stored, job: c.next, volumes: volumes}.CheckSplit()
 		advises := strings.HasSuffix(fmt.Sprint(err), "drover job stop shop\n    drover volume move media --to m1")
-		if (err != nil) != c.refused || advises != c.refused {
+		if (causeOf(err) == cause.DoesNotFit) != c.refused || advises != c.refused {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 
-	err := volumes.checkSplit(apart, jobMounting("db data dumps", "app a.copy/site dumps"))
-	if !strings.HasSuffix(fmt.Sprint(err), "volume move a.copy/site --to m1") {
+	err := Project{old: apart, job: jobMounting("db data dumps", "app shop.copy/site dumps"), volumes: volumes}.CheckSplit()
+	if !strings.HasSuffix(fmt.Sprint(err), "volume move shop.copy/site --to m1") {
 		t.Errorf("got %v, want the advice to move the copy", err)
 	}
 }
 
 func TestOnlyAnEditThatLeavesNoNodeIsRefused(t *testing.T) {
-	running := []api.AllocListItem{{TaskGroup: "db", ClientStatus: state.ClientRunning}}
+	running := map[string]bool{"db": true}
 	for name, c := range map[string]struct {
 		change  func(*state.PlanView)
-		allocs  []api.AllocListItem
+		settled map[string]bool
 		refused bool
 	}{
 		"too large":         {func(*state.PlanView) {}, running, true},
@@ -77,8 +92,8 @@ func TestOnlyAnEditThatLeavesNoNodeIsRefused(t *testing.T) {
 		}
 		c.change(plan)
 
-		volumes := volumeMap{"data": {Volume: &state.Volume{}}}
-		err := volumes.checkPlaced(jobMounting("db data"), plan.Diff, unplacedGroups(plan, false), c.allocs)
+		p := Project{job: jobMounting("db data"), settled: c.settled, volumes: volumeMap{"data": {node: "m1"}}}
+		_, err := p.Check(plan, api.Allow{Moves: true})
 		if advises := strings.Contains(fmt.Sprint(err), "volume move data --to NODE"); advises != c.refused {
 			t.Errorf("%s: got %v", name, err)
 		}
@@ -89,10 +104,11 @@ func TestNewDependencyOfARunningServiceMustFit(t *testing.T) {
 	j := jobMounting("web", "cache")
 	j.TaskGroups[0].DependsOn = []state.Dependency{{Group: "cache", Condition: state.DependsStarted, Ordered: true}}
 
-	err := volumeMap{}.checkPlaced(j, []state.DiffLine{{Path: "group.web.count"}, {Path: "group.cache"}},
-		[]state.GroupExplanation{{TaskGroup: "cache"}},
-		[]api.AllocListItem{{TaskGroup: "web", ClientStatus: state.ClientRunning}})
-	if !strings.Contains(fmt.Sprint(err), "cache, which the running service web needs") {
+	err := Project{job: j, settled: map[string]bool{"web": true}}.checkPlaced(&state.PlanView{
+		Diff:    []state.DiffLine{{Path: "group.web.count"}, {Path: "group.cache"}},
+		Outcome: &state.PlanOutcome{Unplaced: []state.GroupExplanation{{TaskGroup: "cache"}}},
+	})
+	if causeOf(err) != cause.DoesNotFit || !strings.Contains(err.Error(), "cache, which the running service web needs") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -101,15 +117,15 @@ func TestMovesThatLoseSomethingAreNamed(t *testing.T) {
 	j := jobMounting("web", "queue", "worker")
 	j.TaskGroups[0].Networks = []state.Network{{ReservedPorts: []state.Port{{Value: 80}}}}
 
-	var out strings.Builder
-	warnOfMoves(&cli.App{Err: &out}, j, &state.PlanView{Outcome: &state.PlanOutcome{Moves: []state.PlannedMove{
+	got, err := Project{job: j}.Check(&state.PlanView{Outcome: &state.PlanOutcome{Moves: []state.PlannedMove{
 		{TaskGroup: "web", From: "m1"}, {TaskGroup: "queue", From: "m1", ImageVolumes: true}, {TaskGroup: "worker"},
-	}}})
-	want := `Warning: service "web" has to leave node m1, so its ports get another address.
-Warning: service "queue" has to leave node m1, so the data in its image's VOLUME is lost.
-`
-	if out.String() != want {
-		t.Errorf("got %q", out.String())
+	}}}, api.Allow{})
+	want := []string{
+		`service "web" has to leave node m1, so its ports get another address.`,
+		`service "queue" has to leave node m1, so the data in its image's VOLUME is lost.`,
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 
@@ -123,21 +139,15 @@ func TestServicesThatFitNowhereAreNamed(t *testing.T) {
 		Outcome:     &state.PlanOutcome{Unplaced: []state.GroupExplanation{{TaskGroup: "web"}}},
 	}
 
-	var out strings.Builder
-	warnOfUnplaced(&cli.App{Err: &out}, j, plan, false)
-	if !strings.Contains(out.String(), `"migrate" fits on no`) || !strings.Contains(out.String(), `"web" fits on no`) {
-		t.Errorf("got %q", out.String())
-	}
-
-	plan.Outcome.Unplaced = append(plan.Outcome.Unplaced, plan.Explanation.Groups...)
-	if later := unplacedLater(j, plan).Groups; len(later) != 1 || later[0].TaskGroup != "web" {
-		t.Errorf("got %+v, want only the group that the first step does not show", later)
+	got := fmt.Sprint(Project{job: j}.Waiting(plan))
+	if !strings.Contains(got, `"migrate" fits on no`) || !strings.Contains(got, `"web" fits on no`) {
+		t.Errorf("got %q", got)
 	}
 }
 
 func TestStartFirstThatLosesImageVolumesIsNamed(t *testing.T) {
-	j, plan := jobMounting("queue", "plain", "unchanged", "stops"), &api.JobPlanResponse{}
-	var allocs []api.AllocListItem
+	j, plan := jobMounting("queue", "plain", "unchanged", "stops"), &state.PlanView{}
+	var allocs []*state.Alloc
 	for i := range j.TaskGroups {
 		g, reported := &j.TaskGroups[i], state.ImageVolumesKept
 		if g.Name == "plain" {
@@ -150,72 +160,62 @@ func TestStartFirstThatLosesImageVolumesIsNamed(t *testing.T) {
 			plan.Diff = append(plan.Diff, state.DiffLine{Path: "group." + g.Name + ".task"})
 			plan.Groups = append(plan.Groups, state.GroupPlan{TaskGroup: g.Name, Replace: 1})
 		}
-		allocs = append(allocs, api.AllocListItem{TaskGroup: g.Name, ClientStatus: state.ClientRunning,
-			TaskStates: map[string]state.TaskState{g.Name: {ImageVolumes: reported}}})
+		a := runningOn("a", g.Name)
+		a.TaskStates = state.MakeTaskStates(map[string]state.TaskState{g.Name: {ImageVolumes: reported}})
+		allocs = append(allocs, a)
 	}
 
-	var out strings.Builder
-	warnOfStartFirst(&cli.App{Err: &out}, j, plan, allocs)
-	if strings.Count(out.String(), "Warning") != 1 || !strings.Contains(out.String(), `"queue"`) {
-		t.Errorf("got %q", out.String())
+	got, err := Project{job: j, running: allocs}.Check(plan, api.Allow{})
+	if err != nil || len(got) != 1 || !strings.Contains(got[0], `"queue"`) {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 
 func TestMoveThatLosesSomethingNeedsConsent(t *testing.T) {
-	running := []api.AllocListItem{{TaskGroup: "queue", ClientStatus: state.ClientRunning}}
-	for name, change := range map[string]func(*applyOptions, *state.PlanView){
-		"side effect": func(*applyOptions, *state.PlanView) {},
-		"yes":         func(o *applyOptions, _ *state.PlanView) { o.yes = true },
-		"allowed":     func(o *applyOptions, _ *state.PlanView) { o.mayMove = true },
-		"no data":     func(_ *applyOptions, p *state.PlanView) { p.Outcome.Moves[0].ImageVolumes = false },
-		"port": func(o *applyOptions, p *state.PlanView) {
-			p.Outcome.Moves[0].ImageVolumes = false
-			o.projectJob.TaskGroups[0].Networks = []state.Network{{ReservedPorts: []state.Port{{Value: 80}}}}
+	for name, change := range map[string]func(*Project, *state.PlanView){
+		"side effect": func(*Project, *state.PlanView) {},
+		"allowed":     func(*Project, *state.PlanView) {},
+		"no data":     func(_ *Project, v *state.PlanView) { v.Outcome.Moves[0].ImageVolumes = false },
+		"port": func(p *Project, v *state.PlanView) {
+			v.Outcome.Moves[0].ImageVolumes = false
+			p.job.TaskGroups[0].Networks = []state.Network{{ReservedPorts: []state.Port{{Value: 80}}}}
 		},
-		"drain":      func(_ *applyOptions, p *state.PlanView) { p.Diff = nil },
-		"constraint": func(o *applyOptions, _ *state.PlanView) { o.projectJob = tiedTo(o.projectJob, "shared", "b") },
+		"not edited": func(_ *Project, v *state.PlanView) { v.Diff = nil },
+		"drain":      func(p *Project, _ *state.PlanView) { p.settled = nil },
+		"constraint": func(p *Project, _ *state.PlanView) { p.job = tiedTo(p.job, []string{"queue"}, "b") },
 	} {
-		o := &applyOptions{storedProject: jobMounting("queue"), projectJob: jobMounting("queue shared")}
-		plan := &state.PlanView{
+		p := Project{old: jobMounting("queue"), job: jobMounting("queue shared"), settled: map[string]bool{"queue": true}}
+		view := &state.PlanView{
 			Diff:    []state.DiffLine{{Path: "group.queue.volume.shared"}},
 			Outcome: &state.PlanOutcome{Moves: []state.PlannedMove{{TaskGroup: "queue", ImageVolumes: true}}},
 		}
-		change(o, plan)
+		change(&p, view)
 
-		isRefused := slices.Contains([]string{"side effect", "yes", "port"}, name)
-		if err := o.checkMoves(plan, running); (err != nil) != isRefused {
+		_, err := p.Check(view, api.Allow{Moves: name == "allowed", Removals: true})
+		if isRefused := name == "side effect" || name == "port"; (causeOf(err) == cause.Moves) != isRefused {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }
 
-func TestServiceOnDrainingNodeMovesAnyway(t *testing.T) {
-	allocs := []api.AllocListItem{{NodeID: "a"}, {NodeID: "b"}}
-	got := withoutLeaving(allocs, []api.NodeListItem{{ID: "a", Drain: true}, {ID: "b"}})
-	if len(got) != 1 || got[0].NodeID != "b" {
-		t.Errorf("got %+v, want the allocation on b", got)
-	}
-}
-
-func TestCopyStaysWithItsServicesOnlyIfTheyFit(t *testing.T) {
-	j := jobMounting("web shop.copy/site", "docs shop.copy/docs")
-	var allocs []api.AllocListItem
-	for _, g := range j.TaskGroups {
-		allocs = append(allocs, api.AllocListItem{
-			TaskGroup: g.Name, NodeID: "a", DesiredStatus: state.DesiredRun, ClientStatus: state.ClientRunning,
-		})
-	}
-
-	nodes, plan, err := planCopies(j, allocs, func(trial *state.Job) (*api.JobPlanResponse, error) {
-		p := &api.JobPlanResponse{}
-		p.NewVolumes, p.Outcome = map[string]string{"shop.copy/site": "b", "shop.copy/docs": "b"}, &state.PlanOutcome{}
+func TestNewVolumeStaysWithItsServicesOnlyIfTheyFit(t *testing.T) {
+	j := jobMounting("web site", "docs pages uploads", "api code", "new seed")
+	p := Project{job: j, running: []*state.Alloc{
+		runningOn("a", "web"), runningOn("a", "docs"), runningOn("a", "api"), runningOn("c", "api"),
+	}}
+	schedule := func(trial *state.Job) (*state.PlanView, error) {
+		v := &state.PlanView{Outcome: &state.PlanOutcome{}}
+		v.NewVolumes = map[string]string{"site": "b", "pages": "b", "uploads": "b", "code": "b", "seed": "b"}
 		if len(trial.Group("web").Constraints) > 0 {
-			p.Outcome.Unplaced = []state.GroupExplanation{{TaskGroup: "web"}}
+			v.Outcome.Unplaced = []state.GroupExplanation{{TaskGroup: "web"}}
 		}
-		return p, nil
-	})
-	if err != nil || fmt.Sprint(nodes) != "map[shop.copy/docs:a]" || len(plan.Outcome.Unplaced) > 0 {
-		t.Errorf("got %v, %+v, %v", nodes, plan, err)
+		return v, nil
+	}
+
+	first, _ := schedule(j)
+	nodes, view, err := p.PlaceVolumes(first, schedule)
+	if err != nil || fmt.Sprint(nodes) != "map[code:b pages:a seed:b site:b uploads:a]" || len(p.unplaced(view)) > 0 {
+		t.Errorf("got %v, %+v, %v", nodes, view, err)
 	}
 	if len(j.Group("docs").Constraints) > 0 {
 		t.Error("the job was changed")

@@ -1,4 +1,4 @@
-package job
+package routeurl
 
 import (
 	"slices"
@@ -8,7 +8,7 @@ import (
 )
 
 func TestRouteURLs(t *testing.T) {
-	got := routeURLs([]state.IngressRoute{
+	got := Of([]state.IngressRoute{
 		{Route: state.Route{Rule: "Host(`a.test`)", Entry: state.EntryHTTPS}},
 		{Route: state.Route{Rule: "Host(`a.test`) || Host(`b.test`) && PathPrefix(`/api`) && !Path(`/api/x`)"}},
 		{Route: state.Route{Rule: "PathPrefix(`/docs`)"}},

@@ -1,0 +1,2 @@
+// Package routeurl derives the URLs at which clients reach ingress routes.
+package routeurl
