@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply"
 	"github.com/drover-io/drover/images/pinning"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
@@ -96,7 +97,8 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 	for _, a := range req.Jobs {
 		job, warnings, err := c.parseJob(a.Job, "")
 		if err == nil {
-			err = req.attachOrigin(snap, job)
+			given := state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Release: a.Release}
+			err = errs.First(apply.CheckNew(snap, given, req.Variables), req.attachOrigin(snap, job))
 		}
 		if err != nil {
 			return cmd, nil, err

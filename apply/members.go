@@ -58,7 +58,8 @@ func (m Members) lacks(stored *state.Job) bool {
 func (m Members) ofOtherStack(j *state.Job) error {
 	hint := "rename it, or stop it first"
 	if m.Git != nil {
-		hint = fmt.Sprintf("to take it over, unfollow stack %q, and follow the repository as stack %q", m.Stack, j.Stack)
+		hint = fmt.Sprintf("to take it over, unfollow stack %q, and follow the repository as stack %q", m.Stack,
+			j.Stack)
 	}
 	return refusal(cause.OtherProject, hint, "job %q belongs to stack %q", j.ID, j.Stack)
 }
@@ -88,6 +89,26 @@ func (m Members) checkCopy(snap *state.Snapshot, next *state.Job) error {
 			cmp.Or(j.Stack, j.ID))
 		return refusal(cause.OtherProject, hint, "project %q would be a second copy of project %q, with empty volumes",
 			next.ID, j.ID)
+	}
+	return nil
+}
+
+// CheckNew refuses a generated job that is meant to be new if it exists, or a variable that it is to create. Such a job
+// is complete, so it would drop the volumes and settings of the stored one.
+func CheckNew(snap *state.Snapshot, a state.AppliedJob, variables []api.ApplyVariable) error {
+	isGenerated := a.Release != nil && (a.Release.Origin == state.FromDeploy || a.Release.Origin == state.FromConverted)
+	if !isGenerated || a.JobModifyIndex > 0 {
+		return nil
+	}
+
+	if snap.Job(a.Job.Namespace, a.Job.ID) != nil {
+		return refusal(cause.OtherProject, "choose another name, or change that job", "job %q already exists", a.Job.ID)
+	}
+	for _, v := range variables {
+		if v.ModifyIndex == 0 && snap.Variable(v.Namespace, v.Path) != nil {
+			return refusal(cause.OtherProject, "choose another name, or delete the variable", "%s already exists",
+				DescribeVariable(v.Namespace, v.Path))
+		}
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ const rootTypes = [
   "IngressAddress",
   "IngressTest",
   "InvitationView",
-  "ApplyCheckAnswer",
+  "ApplyAnswer",
   "ApplyPlanAnswer",
   "StackListItem",
   "ApplicationListItem",

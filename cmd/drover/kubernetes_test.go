@@ -232,35 +232,63 @@ func TestManifestsRefused(t *testing.T) {
 	})
 }
 
-// TestManifestsInterrupted checks the variables after an apply that fails although its plan has succeeded.
+// TestManifestsInterrupted checks that an apply that fails at its last request has written no variable.
 func TestManifestsInterrupted(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
 		const apply = "apply -f - --update-secrets --address "
 		shop := kubeShop("password: sesame", "a")
-		theirs := map[string]string{"password": "theirs"}
 
 		refusing := h.intercept("/v1/jobs/apply", func() *api.Error {
 			return api.NewError(api.CodeConflict, "", "full")
 		})
 		h.pipe(shop, apply+refusing, 1, "full")
 		h.wantLogin(nil)
-
-		overtaken := h.intercept("/v1/jobs/apply/plan", func() *api.Error {
-			h.pipe("", "var put secrets/login password=theirs", 0, "")
-			return nil
-		})
-		h.pipe(shop, apply+overtaken, 1, "no job was applied")
-		h.pipe(shop, apply+refusing, 1, "full")
-		h.wantLogin(theirs)
 		h.wantJobs("")
 
 		concurrent := h.intercept("/v1/jobs/apply", func() *api.Error {
-			h.pipe(shop, "apply -f -", 0, "")
+			h.pipe(kubeShop("password: theirs", "a"), "apply -f -", 0, "")
 			return nil
 		})
-		h.pipe(shop, apply+concurrent, 1, "are kept")
-		h.wantLogin(map[string]string{"password": "sesame"})
+		h.pipe(shop, apply+concurrent, 1, "concurrent changes")
+		h.wantLogin(map[string]string{"password": "theirs"})
+	})
+}
+
+func TestManifestsManySecrets(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready().asDeveloper()
+		input := kubeShop("password: sesame", "a")
+		for i := range 59 {
+			input += strings.Replace(kubeSecret("password: sesame"), "login", fmt.Sprint("login", i), 1)
+		}
+		h.pipe(input, "apply -f - --stack shop", 0, `"secrets/login58" was created`)
+
+		var requests atomic.Int32
+		proxy := h.bufferingProxy()
+		address := serveHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			requests.Add(1)
+			proxy.ServeHTTP(w, r)
+		}))
+		h.pipe(input, "apply -f - --stack shop --address "+address, 0, `"secrets/login58" is unchanged`)
+		if got := requests.Load(); got > 5 {
+			t.Errorf("an unchanged apply took %d requests, want at most 5", got)
+		}
+	})
+}
+
+func TestManifestsChecklistHasTheSecrets(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready().asDeveloper()
+		for _, line := range []string{"apply -f - --dry-run", "apply -f -"} {
+			h.pipe(kubeShop("user: bob", "a"), line, 0, `Add password to the Secret for variable "secrets/login"`)
+		}
+		for _, line := range []string{"apply -f - --dry-run", "apply -f -"} {
+			x := h.pipe(kubeShop("user: bob, password: sesame", "a"), line, 0, "password added")
+			if strings.Contains(x.all(), "\nVariables\n") {
+				t.Errorf("%s lists a variable that it stores:\n%s", line, x.all())
+			}
+		}
 	})
 }
 

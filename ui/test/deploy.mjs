@@ -115,14 +115,18 @@ describe("an empty cluster", () => {
     await page.goto(`${cluster.url}/ui/deploy?image=${image}`);
     await page.getByText("The job shop exists.").waitFor();
     await button("Review and plan").click();
-    await page.getByText("The job shop already exists").waitFor();
+    await page.getByText('job "shop" already exists').waitFor();
+    assert.match(browserErrors.pop(), /status of 409/);
+    await button("Back to the form").click();
 
     await call(cluster.url, "PUT", "/v1/var/nomad/jobs/store", { Items: { KEY: "kept" } });
     await field("Application name").fill("store");
     await button("Add a secret").click();
     await field("Secret name").fill("OTHER");
     await button("Review and plan").click();
-    await page.getByText("The variable nomad/jobs/store already exists").waitFor();
+    await page.getByText('variable "nomad/jobs/store" already exists').waitFor();
+    assert.match(browserErrors.pop(), /status of 409/);
+    await button("Back to the form").click();
   });
 
   test("a Compose file becomes a job, with notes about what differs", async () => {
@@ -149,7 +153,8 @@ describe("an empty cluster", () => {
     await button("A Compose file").click();
     await field("Contents of compose.yml").fill(`name: blog\nservices:\n  other:\n    image: ${image}\n`);
     await button("Convert and plan").click();
-    await page.getByText("The job blog already exists").waitFor();
+    await page.getByText('job "blog" already exists').waitFor();
+    assert.match(browserErrors.pop(), /status of 409/);
   });
 
   test("a new tag changes one task, and keeps the scaled count and the job file", async (t) => {

@@ -67,7 +67,7 @@ describe("Kubernetes manifests", () => {
     await page.getByRole("link", { name: "Deploy Kubernetes manifests" }).click();
     await field("Manifests").fill(secret);
     await button("Convert and plan").click();
-    await page.getByText("there is nothing to run").waitFor();
+    await button("Store Secrets").waitFor();
   });
 
   test("are recognized in the Compose form, and errors have their line", async () => {
@@ -81,7 +81,7 @@ describe("Kubernetes manifests", () => {
     assert.deepEqual(await auditTab(page, "deploy-kubernetes"), []);
   });
 
-  test("become a stack, and the value of a Secret appears nowhere", async () => {
+  test("become a stack, and the value of a Secret is only in its variable", async () => {
     await field("Skip").fill("shareProcessNamespace");
     await field("Application name").fill("shop");
     const response = page.waitForResponse(/jobs\/convert/);
@@ -89,22 +89,30 @@ describe("Kubernetes manifests", () => {
     const conversion = await (await response).json();
 
     await field("Differences from Kubernetes").getByText("priorityClassName").first().waitFor();
-    await field("To do before the jobs run").getByText('"secrets/login" does not exist').waitFor();
+    await field("Secrets").getByText("password added").waitFor();
     assert.deepEqual(await auditTab(page, "deploy-kubernetes-review"), []);
     assert.deepEqual(await get("/v1/jobs"), []);
-
-    const popup = page.waitForEvent("popup");
-    await field("Secrets are not stored").getByRole("link", { name: "secrets/login" }).click();
-    await (await popup).getByRole("button", { name: "New variable" }).waitFor();
-    await (await popup).close();
+    assert.deepEqual(await get("/v1/vars"), []);
 
     await button("Run 2 jobs").click();
     await page.waitForURL(/applications\//);
     await page.getByRole("heading", { level: 1, name: "shop" }).waitFor();
     const { Source } = await get("/v1/job/web/submission");
     assert.equal(Source, conversion.Jobs.find((j) => j.Name === "web").JobHCL);
-    assert.deepEqual(await get("/v1/vars"), []);
-    assert.doesNotMatch(JSON.stringify([conversion, await get("/v1/job/web"), await storage()]), /correct-horse/);
+    assert.deepEqual((await get("/v1/var/secrets/login")).Items, { password: "correct-horse" });
+    assert.doesNotMatch(JSON.stringify([Source, await get("/v1/job/web"), await storage()]), /correct-horse/);
+  });
+
+  test("change a stored Secret only on request", async () => {
+    await page.goto(`${cluster.url}/ui/deploy?from=kubernetes`);
+    await field("Manifests").fill(secret.replace("correct-horse", "other"));
+    await button("Convert and plan").click();
+    await page.getByText("differs from its Secret in password").waitFor();
+    assert.match(browserErrors.pop(), /status of 409/);
+
+    await field("If a stored Secret differs").selectOption("update");
+    await button("Convert and plan").click();
+    await field("Secrets").getByText("password changed").waitFor();
   });
 
   test("update only the jobs that have changed", async () => {

@@ -25,7 +25,7 @@ export function ComposeForm(props: {
     void start(async () => {
       const request = { Compose: v.text, Name: v.name };
       const conversion = await write<JobConvertAnswer>(query("v1/jobs/convert", { namespace }), request);
-      propose({ source: conversion.JobHCL, conversion });
+      propose({ source: conversion.JobHCL, origin: "converted", conversion });
     });
   };
   return (

@@ -1,6 +1,6 @@
 // The form that creates a job with one container.
 import { useState } from "preact/hooks";
-import { ApiError, filterString, query, read } from "../api";
+import { filterString, query } from "../api";
 import { Panel, Summary } from "../components/common";
 import { capitalize } from "../format";
 import { useQuery } from "../live";
@@ -9,8 +9,7 @@ import { getParam } from "../router";
 import type { JobListItem } from "../types";
 import { ContainerFields, focusInvalid } from "./fields";
 import { generate, type Request, serviceWarnings, useGenerated } from "./generate";
-import { type Proposal, nameTakenAdvice } from "./proposal";
-import { prepareSecrets, secretPath } from "./secrets";
+import type { Proposal } from "./proposal";
 import { defaults, isValid, settingsOf } from "./values";
 
 export const nameProblem = (name: string) =>
@@ -49,15 +48,11 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
     if (invalid) return focusInvalid(e);
 
     void start(async () => {
-      // The form describes a whole job, so it would drop the volumes and settings of an existing one.
-      if ((await read<JobListItem[]>(sameName)).data?.length) {
-        throw new ApiError("conflict", `the job ${name} already exists`, nameTakenAdvice);
-      }
       const warnings = v.port ? await serviceWarnings(name, namespace) : [];
       const source = (await generate(request)).Submission!.Source;
-      if (secrets.length === 0) return propose({ source, warnings });
-      const text = `Run first stores ${secrets.map((r) => r.name).join(", ")} in the variable ${secretPath(name)}.`;
-      propose({ source, warnings, secrets: { text, store: await prepareSecrets(name, namespace, secrets) } });
+      const Items = Object.fromEntries(secrets.map((r) => [r.name, r.value]));
+      const variable = secrets.length > 0 ? { Path: `nomad/jobs/${name}`, Items } : undefined;
+      propose({ source, origin: "deploy", warnings, secrets: variable });
     });
   };
 
@@ -65,7 +60,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
     <TextField
       label="Application name"
       placeholder={nameFromImage(v.image.trim())}
-      hint={same?.length ? `The job ${name} exists. ${nameTakenAdvice}` : undefined}
+      hint={same?.length ? `The job ${name} exists. Choose another name, or change that job on its page.` : undefined}
       problem={tried && nameProblem(name)}
       value={typedName}
       set={setName}

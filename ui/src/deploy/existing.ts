@@ -68,6 +68,8 @@ export const registerChange = (job: JobView, result: JobGenerateAnswer) =>
   write(query("v1/jobs", { namespace: job.Namespace }), {
     Job: result.Job,
     Submission: result.Submission,
+    // The change keeps the job's origin, but is not part of its commit.
+    Release: job.Release && { ...job.Release, Commit: "", Dirty: false },
     Pin: "off",
     EnforceIndex: true,
     JobModifyIndex: job.JobModifyIndex,

@@ -1,9 +1,12 @@
 // Plans several job files as one atomic change, as `drover apply` does.
 import { query, read, write } from "../api";
 import { jobSpec } from "../components/submission";
-import type { ApplyCheckAnswer, ApplyPlanAnswer, ConvertedJob } from "../types";
+import type { ApplyPlanAnswer, ConvertedJob } from "../types";
 import type { JobConvertAnswer, JobListItem, JobParseAnswer, StackListItem } from "../types";
 import { pinImages } from "./pin";
+
+/** What to do with a Secret that differs from its variable. */
+export type Differing = "refuse" | "update" | "keep";
 
 /** Returns the first entry whose name has the prefix. An exact match sorts first. */
 async function firstWithPrefix<T>(path: string, namespace: string, prefix: string) {
@@ -21,6 +24,7 @@ async function prepare({ Namespace: namespace, Name, JobHCL }: ConvertedJob) {
       Job: jobSpec(parsed),
       JobModifyIndex: stored?.ID === Name ? stored.JobModifyIndex : 0,
       Submission: { Source: JobHCL, Format: "hcl2" },
+      Release: { Origin: "manifests" },
     },
   };
 }
@@ -30,28 +34,35 @@ async function stackFields(name: string, namespace: string) {
   return { Stack: name, Namespace: namespace, StackModifyIndex: stored?.Name === name ? stored.ModifyIndex : 0 };
 }
 
-/** Returns each job's plan, what the cluster lacks, and a function that registers exactly the planned jobs. */
-export async function planJobSet(files: ConvertedJob[], manifests: JobConvertAnswer["Manifests"], stack: string) {
+/** Returns the leader's plan, and a function that applies exactly the planned jobs and their Secrets. */
+export async function planJobSet(conversion: JobConvertAnswer, stack: string, differing: Differing) {
+  const files = conversion.Jobs ?? [];
+  const secrets = (conversion.Secrets ?? []).map(({ Namespace, Path, Values }) => ({ Namespace, Path, Items: Values }));
+
   const jobs: Awaited<ReturnType<typeof prepare>>[] = [];
   for (const file of files) jobs.push(await prepare(file)); // an agent limits the parsers that one client can start
-  const unresolved = await pinImages(jobs.map((j) => j.entry.Job));
-  jobs[0]?.warnings.push(...unresolved); // each names its image
+  if (jobs[0]) {
+    const options = { Variables: differing === "keep" ? [] : secrets }; // for pull secrets
+    jobs[0].warnings.push(...(await pinImages(jobs.map((j) => j.entry.Job), options))); // each names its image
+  }
 
   const request = {
     Jobs: jobs.map((j) => j.entry),
-    Manifests: manifests,
-    ...(stack && (await stackFields(stack, files[0]!.Namespace))),
+    Secrets: secrets,
+    Allow: { Secrets: differing === "update", KeptSecrets: differing === "keep" },
+    Manifests: conversion.Manifests,
+    ...(stack && files[0] && (await stackFields(stack, files[0].Namespace))),
   };
   const send = <T>(path: string) => write<T>(query(path, { namespace: "*" }), request);
   const plan = await send<ApplyPlanAnswer>("v1/jobs/apply/plan");
-  const check = await send<ApplyCheckAnswer>("v1/jobs/apply/check");
 
   return {
     plans: (plan.Jobs ?? []).map((p, i) => ({
       ...p,
       Warnings: [...new Set([...jobs[i]!.warnings, ...(p.Warnings ?? [])])],
     })),
-    prerequisites: check.Prerequisites ?? [],
+    secrets: plan.Plan?.Secrets ?? [],
+    prerequisites: plan.Plan?.Prerequisites ?? [],
     apply: () => send("v1/jobs/apply"),
   };
 }

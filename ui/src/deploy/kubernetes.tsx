@@ -7,36 +7,44 @@ import { Panel } from "../components/common";
 import { Plan } from "../components/plan";
 import { capitalize, inRegion, pluralize } from "../format";
 import { refresh } from "../live";
-import { ErrorLine, flags, TextField, useForm, useTask } from "../manage/form";
+import { ErrorLine, SelectField, TextField, useForm, useTask } from "../manage/form";
 import { namespace as selectedNamespace, selectNamespace } from "../overview";
-import { navigate, variableURL } from "../router";
-import type { ConvertedSecret, JobConvertAnswer, Prerequisite } from "../types";
+import { navigate } from "../router";
+import type { JobConvertAnswer, PlannedSecret, Prerequisite } from "../types";
 import { ConversionNotes } from "./compose";
-import { type JobSet, planJobSet } from "./jobset";
+import { type Differing, type JobSet, planJobSet } from "./jobset";
 
 const example = `apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: web`;
 
+const differingOptions: [Differing, string][] = [
+  ["refuse", "Apply nothing"],
+  ["update", "Replace the stored values (--update-secrets)"],
+  ["keep", "Keep the stored values (--keep-secrets)"],
+];
+
 interface Converted {
   conversion: JobConvertAnswer;
   stack: string;
-  set?: JobSet; // undefined if there are no workloads
+  set?: JobSet; // undefined if there are no workloads or Secrets
 }
 
 export function ManifestForm({ namespace, pasted }: { namespace: string; pasted: string }) {
-  const { values: v, bind } = useForm({ text: pasted, stack: "", skip: "" });
+  const { values: v, bind } = useForm({ text: pasted, stack: "", skip: "", differing: "refuse" });
   const { busy, error, start } = useTask();
   const [converted, setConverted] = useState<Converted>();
 
   const submit = (e: Event) => {
     e.preventDefault();
     void start(async () => {
-      const request = { Manifests: v.text, Skip: v.skip };
+      const request = { Manifests: v.text, Skip: v.skip, SecretValues: true };
       const conversion = await write<JobConvertAnswer>(query("v1/jobs/convert", { namespace }), request);
-      const set = conversion.Jobs && (await planJobSet(conversion.Jobs, conversion.Manifests, v.stack.trim()));
-      setConverted({ conversion, set, stack: v.stack.trim() });
+      const stack = v.stack.trim();
+      const content = conversion.Jobs ?? conversion.Secrets;
+      const set = content && (await planJobSet(conversion, stack, v.differing as Differing));
+      setConverted({ conversion, set, stack });
       document.querySelector("main")?.scrollTo(0, 0);
       scrollTo(0, 0);
     });
@@ -58,6 +66,7 @@ export function ManifestForm({ namespace, pasted }: { namespace: string; pasted:
             hint="Optional. Objects (KIND/NAME) and fields to omit, separated by spaces, as with --skip."
             {...bind("skip")}
           />
+          <SelectField label="If a stored Secret differs" options={differingOptions} {...bind("differing")} />
           <Problems error={error} />
           <div class="buttons">
             <button type="submit" class="btn primary" disabled={busy || !v.text.trim()}>
@@ -71,10 +80,7 @@ export function ManifestForm({ namespace, pasted }: { namespace: string; pasted:
           Each workload becomes a job. The next step shows the plans, and everything that works differently than in
           Kubernetes. For a chart, paste the output of <code class="mono">helm template</code>.
         </p>
-        <p class="hint">
-          The agent reads the Secrets and discards their values. You create their variables in the next step. To store
-          them together with the jobs, use <code class="mono">drover apply</code> instead.
-        </p>
+        <p class="hint">Each Secret becomes an encrypted variable, which is stored together with the jobs.</p>
       </Panel>
     </div>
   );
@@ -106,6 +112,7 @@ function Review({ conversion, set, stack, back }: Converted & { back: () => void
 
   const run = async () => {
     await set!.apply();
+    if (jobs.length === 0) return navigate("variables");
     if (jobs.some((j) => j.Namespace !== selectedNamespace.value)) selectNamespace("*");
     // Outside a stack, each job is an application.
     const { Name, Namespace } = jobs[0]!;
@@ -116,7 +123,7 @@ function Review({ conversion, set, stack, back }: Converted & { back: () => void
   return (
     <div class="deploy-layout">
       <div class="stack">
-        {!set && <p class="panel empty">The manifests contain no workloads, so there is nothing to run.</p>}
+        {!set && <p class="panel empty">The manifests contain no workloads or Secrets, so there is nothing to run.</p>}
         {jobs.map((j, i) => (
           <Panel key={`${j.Name}@${j.Namespace}`} title={`Job ${j.Name} in namespace ${j.Namespace}`}>
             <Plan plan={set!.plans[i]!} />
@@ -130,7 +137,7 @@ function Review({ conversion, set, stack, back }: Converted & { back: () => void
         <div class="buttons">
           {set && (
             <button type="button" class="btn primary" disabled={busy} onClick={() => start(run)}>
-              Run {pluralize(jobs.length, "job")}
+              {jobs.length > 0 ? `Run ${pluralize(jobs.length, "job")}` : "Store Secrets"}
             </button>
           )}
           <button type="button" class="btn" disabled={busy} onClick={back}>
@@ -139,7 +146,7 @@ function Review({ conversion, set, stack, back }: Converted & { back: () => void
         </div>
       </div>
       <div class="stack">
-        {conversion.Secrets && <Secrets secrets={conversion.Secrets} />}
+        {set && set.secrets.length > 0 && <Secrets secrets={set.secrets} />}
         {set && set.prerequisites.length > 0 && <Checklist items={set.prerequisites} />}
         <ConversionNotes conversion={conversion} from="Kubernetes" />
       </div>
@@ -147,26 +154,23 @@ function Review({ conversion, set, stack, back }: Converted & { back: () => void
   );
 }
 
-function Secrets({ secrets }: { secrets: ConvertedSecret[] }) {
-  const namespaces = [...new Set(secrets.map((s) => s.Namespace))];
-  const command = `drover var import FILE${flags({ namespace: namespaces.length === 1 && namespaces[0] })}`;
+function describeSecret(s: PlannedSecret) {
+  if (s.Uncompared) return "Kept, because you may not compare it";
+  const byVerb = Object.entries({ added: s.Added, changed: s.Changed, removed: s.Removed, kept: s.Kept });
+  const changes = byVerb.filter(([, names]) => names).map(([verb, names]) => `${names!.join(", ")} ${verb}`);
+  return changes.join("; ") || (s.Action === "create" ? "Created without items" : "Unchanged");
+}
 
+function Secrets({ secrets }: { secrets: PlannedSecret[] }) {
   return (
-    <Panel title="Secrets are not stored">
-      <p class="hint">
-        The pasted values were discarded, and existing variables stay as they are. Jobs wait until these variables
-        exist. Open each one to create it, or save the manifests and run <code class="mono">{inRegion(command)}</code>.
-      </p>
+    <Panel title="Secrets">
       <ul class="conversion">
         {secrets.map((s) => (
           <li key={`${s.Path}@${s.Namespace}`}>
-            {/* With an opener, the new tab inherits the login. */}
-            <a class="mono" href={variableURL(s.Path, s.Namespace)} target="variable">
-              {s.Path}
-            </a>
-            <span class="dim">
-              In namespace {s.Namespace}, with {s.Items?.join(", ") ?? "no items"}
-            </span>
+            <b class="mono">
+              {s.Path} in namespace {s.Namespace}
+            </b>
+            <span class="dim">{describeSecret(s)}</span>
           </li>
         ))}
       </ul>

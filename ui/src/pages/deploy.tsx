@@ -3,7 +3,7 @@
 import "../deploy/deploy.css";
 import { useState } from "preact/hooks";
 import { useMissingPermission, useSelf } from "../auth";
-import { ComposeForm, ConversionNotes } from "../deploy/compose";
+import { ComposeForm } from "../deploy/compose";
 import { ContainerForm } from "../deploy/container";
 import { ManifestForm } from "../deploy/kubernetes";
 import type { Proposal } from "../deploy/proposal";
@@ -71,11 +71,7 @@ export function DeployPage({ initial = "image" }: { id?: string; initial?: strin
         <JobEditor
           initial={{ source: proposal.source, variables: "" }}
           discard={() => setProposal(undefined)}
-          generated={{
-            notes: proposal.conversion && <ConversionNotes conversion={proposal.conversion} from="Compose" />,
-            secrets: proposal.secrets,
-            warnings: proposal.warnings,
-          }}
+          generated={proposal}
         />
       )}
     </>

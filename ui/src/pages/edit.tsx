@@ -1,7 +1,6 @@
 import "./edit.css";
-import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { ApiError, query, write } from "../api";
+import { type ApiError, query, write } from "../api";
 import { applicationOfJob, applicationURL } from "../apps/application";
 import { refresh, useQuery } from "../live";
 import { useMissingPermission } from "../auth";
@@ -13,9 +12,10 @@ import { Editor } from "../components/editor";
 import { Plan, fetchPlan } from "../components/plan";
 import { type Draft, saveDraft, loadSavedDraft, fetchDraft, jobSpec } from "../components/submission";
 import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersionsAnswer, TextNote } from "../types";
+import { ConversionNotes } from "../deploy/compose";
 import { isManifest } from "../deploy/detect";
 import { pinImages } from "../deploy/pin";
-import { type Proposal, nameTakenAdvice } from "../deploy/proposal";
+import { type Proposal, planProposal, runProposal } from "../deploy/proposal";
 import { toApiError } from "../manage/form";
 import { useTargetNamespace } from "../overview";
 import { examples } from "./examples";
@@ -57,11 +57,17 @@ async function scaledCounts(d: Draft, job: Job, plan: JobPlanAnswer): Promise<Ma
   return new Map(unedited.map((g) => [g.Name, Number(countOf(g.Name))]));
 }
 
-async function makePlan(d: Draft, namespace: string, preserveCounts: boolean): Promise<PlanResult> {
+const submissionOf = (d: Draft) => ({
+  Source: d.source,
+  Format: /^\s*\{/.test(d.source) ? "json" : "hcl2",
+  Variables: d.variables,
+});
+
+async function makePlan(d: Draft, namespace: string, preserveCounts: boolean, form?: Proposal): Promise<PlanResult> {
   const parsed = await parse(d, namespace);
   let job = jobSpec(parsed);
   const unresolved = await pinImages([job]);
-  let view = await fetchPlan(job);
+  let view = await (form ? planProposal(form, job, submissionOf(d)) : fetchPlan(job));
   const scaled = await scaledCounts(d, job, view);
   if (preserveCounts && scaled.size > 0) {
     job = { ...job, TaskGroups: job.TaskGroups!.map((g) => ({ ...g, Count: scaled.get(g.Name) ?? g.Count })) };
@@ -100,7 +106,7 @@ export function JobEditor(p: {
   jobID?: string;
   initial: Draft;
   discard: () => void;
-  generated?: { notes: ComponentChildren } & Pick<Proposal, "secrets" | "warnings">;
+  generated?: Proposal;
 }) {
   const { jobID, initial, discard, generated } = p;
   const save = (d: Draft | null) => jobID !== undefined && saveDraft(jobID, d);
@@ -140,16 +146,8 @@ export function JobEditor(p: {
       clearTimeout(timer);
     };
   }, [text]);
-  const updatePlan = async (target: Draft, counts: boolean) => {
-    const next = await makePlan(target, namespace, counts);
-
-    // A form describes a whole job, so it would drop the volumes and settings of an existing one.
-    if (generated && next.view.JobModifyIndex) {
-      setPlanned(undefined);
-      throw new ApiError("conflict", `the job ${next.job.ID} already exists`, nameTakenAdvice);
-    }
-    setPlanned(next);
-  };
+  const updatePlan = async (target: Draft, counts: boolean) =>
+    setPlanned(await makePlan(target, namespace, counts, generated));
   const plan = (counts = preserveCounts, target = draft) =>
     withBusy(async () => {
       await updatePlan(target, counts);
@@ -160,14 +158,12 @@ export function JobEditor(p: {
   }, []);
   const run = (p: PlanResult) =>
     withBusy(async () => {
-      await generated?.secrets?.store(p.job.Namespace);
-      const format = /^\s*\{/.test(draft.source) ? "json" : "hcl2";
-      const res = await write<JobRegisterAnswer>(query("v1/jobs", { namespace: p.job.Namespace }), {
-        Job: p.job,
-        EnforceIndex: true,
-        JobModifyIndex: p.view.JobModifyIndex,
-        Submission: { Source: draft.source, Format: format, Variables: draft.variables },
-      }).catch(async (e) => {
+      const submission = submissionOf(draft);
+      const request = { Job: p.job, EnforceIndex: true, JobModifyIndex: p.view.JobModifyIndex, Submission: submission };
+      const sent = generated
+        ? runProposal(generated, p.job, submission)
+        : write<JobRegisterAnswer>(query("v1/jobs", { namespace: p.job.Namespace }), request);
+      const res = await sent.catch(async (e) => {
         // Plan again against the current job.
         if (toApiError(e).code === "conflict") await updatePlan(draft, preserveCounts);
         throw e;
@@ -265,7 +261,12 @@ export function JobEditor(p: {
                 }}
               />
             )}
-            {generated?.secrets && <p class="note">{generated.secrets.text}</p>}
+            {generated?.secrets && (
+              <p class="note">
+                Run also stores {Object.keys(generated.secrets.Items).join(", ")} in the variable{" "}
+                {generated.secrets.Path}.
+              </p>
+            )}
             {denied && <p class="note">Running a job {denied}.</p>}
             <div class="buttons footer">
               <button
@@ -287,7 +288,7 @@ export function JobEditor(p: {
               )}
             </div>
           </Panel>
-          {generated?.notes}
+          {generated?.conversion && <ConversionNotes conversion={generated.conversion} from="Compose" />}
         </div>
       </div>
     </>

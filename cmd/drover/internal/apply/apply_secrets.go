@@ -29,7 +29,9 @@ func (o *applyOptions) newRequest() api.ApplyRequest {
 
 // hasSecret reports whether a plan has a secret with one of the actions.
 func hasSecret(plan api.Plan, actions ...api.PlanAction) bool {
-	return slices.ContainsFunc(plan.Secrets, func(s api.PlannedSecret) bool { return slices.Contains(actions, s.Action) })
+	return slices.ContainsFunc(plan.Secrets, func(s api.PlannedSecret) bool {
+		return slices.Contains(actions, s.Action)
+	})
 }
 
 // printVariables reports what a plan does to the variables of Kubernetes Secrets, by the names of their items.

@@ -34,7 +34,8 @@ func pullSecrets(ctx context.Context, c *api.Client, req *api.ApplyRequest) (
 		pending = append(pending, api.Variable{VariableMetadata: name, Items: s.Items})
 		for _, l := range kubernetes.Logins(s.Path, s.Items) {
 			login := api.RegistryCredentials{Username: l.Username, Password: l.Password}
-			logins = append(logins, api.PendingLogin{Namespace: s.Namespace, Host: l.Server, RegistryCredentials: login})
+			logins = append(logins,
+				api.PendingLogin{Namespace: s.Namespace, Host: l.Server, RegistryCredentials: login})
 		}
 	}
 	return pending, logins, nil
