@@ -29,6 +29,10 @@ func (m Members) Check(snap *state.Snapshot) (warnings []string, err error) {
 	}
 
 	for _, j := range m.Jobs {
+		if m.Git != nil && j.Namespace != m.Namespace {
+			return nil, refusal(cause.OtherProject, "change the namespace in the files, or follow with --namespace",
+				"the files use namespace %q, but the stack is in namespace %q", j.Namespace, m.Namespace)
+		}
 		if old := snap.Job(j.Namespace, j.ID); old != nil && !old.Stop && old.Stack != "" && old.Stack != m.Stack {
 			return nil, m.ofOtherStack(old)
 		}

@@ -86,7 +86,9 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 			return nil, fmt.Errorf("all jobs of a stack must be in one namespace, but the files use several: %s",
 				strings.Join(cli.SortedKeys(namespaces), ", "))
 		}
-		s.Namespace = jobs[0].Namespace
+		if s.Namespace = jobs[0].Namespace; o.git != nil { // its files cannot choose another
+			s.Namespace = o.git.namespace
+		}
 	}
 	if o.isProjectAlone(jobs) {
 		s.StackModifyIndex = o.stackIndex

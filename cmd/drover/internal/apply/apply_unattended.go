@@ -28,8 +28,9 @@ type GitRun struct {
 
 	Warnings []string // set by the command
 
-	secrets *redact.Set
-	cmd     *cobra.Command
+	namespace string // of the source
+	secrets   *redact.Set
+	cmd       *cobra.Command
 }
 
 // NewGitApplyCommand returns the `apply` command with the stricter rules for a run from Git.
@@ -46,7 +47,7 @@ func (o *applyOptions) applyFromGit(ctx context.Context, a *cli.App) error {
 		return errors.New("missing --stack, without which --prune would stop the jobs of no stack")
 	}
 
-	o.build.never = true
+	o.build.never, o.git.namespace = true, selectedNamespace(a)
 	o.git.secrets, o.file.Environ = &redact.Set{}, []string{}
 	for name, value := range o.git.Env {
 		o.git.secrets.Add(value)
