@@ -94,7 +94,14 @@ func refusalError(r *origin.Refusal) error {
 	if r == nil {
 		return nil
 	}
-	return api.NewError(api.CodeConflict, r.Remedy(), "nothing was applied because %s", r.Problem())
+	return withCause(r.Cause, api.NewError(api.CodeConflict, r.Remedy(), "nothing was applied because %s", r.Problem()))
+}
+
+// checkRemovals checks one of the request's jobs, which has all that it keeps of its stored version.
+func (req *applyEnvelope) checkRemovals(snap *state.Snapshot, i int) (warnings []string, err error) {
+	v := req.versions[i]
+	v.Allow.Removals = v.Allow.Removals || (req.Manifests != nil && req.Manifests.Prune)
+	return v.CheckRemovals(snap)
 }
 
 // checkConversions is the part of checkApply that refuses manifests. positions holds each job's index in req.Jobs.

@@ -88,6 +88,7 @@ type registerEnvelope struct {
 	Submission *state.Submission
 	Release    *state.Release
 	Stopped    bool
+	Allow      api.Allow
 }
 
 func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, error) {
@@ -104,10 +105,7 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 		return nil, err
 	}
 	warnings = slices.Concat(warnings, described, apply.KeepPods(c.s.b.State.Snapshot(), job))
-	if req.Release, err = releaseOf(c.s.b.State.Snapshot(), job, req.Submission, req.Release); err != nil {
-		return nil, err
-	}
-	values, err := c.keepEnvChanges(c.s.b.State.Snapshot(), job, req.Submission, req.Release)
+	release, values, err := c.checkVersion(job, appliedJSON{Submission: req.Submission, Release: req.Release}, req.Allow)
 	if err == nil {
 		err = c.putValues(values.writes)
 	}
@@ -115,7 +113,7 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 		return nil, err
 	}
 	text, extra := storableSubmission(req.Submission)
-	req.Submission = text
+	req.Submission, req.Release = text, release
 	warnings = slices.Concat(warnings, values.warnings, extra)
 	if extra, err = c.claimVolumes(job); err != nil {
 		return nil, err
@@ -210,9 +208,10 @@ func stopJob(c *call) (*api.WriteResponse, error) {
 
 // planEnvelope is api.JobPlanRequest with the job still in JSON.
 type planEnvelope struct {
-	Job  json.RawMessage
-	Diff bool
-	Pin  string
+	Job   json.RawMessage
+	Diff  bool
+	Pin   string
+	Allow api.Allow
 }
 
 func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
@@ -238,7 +237,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 		return nil, err
 	}
 	warnings = slices.Concat(warnings, described, apply.KeepPods(snap, job))
-	values, err := c.keepEnvChanges(snap, job, nil, new(origin.Record(snap, job, nil, nil)))
+	_, values, err := c.checkVersion(job, appliedJSON{}, req.Allow)
 	if err != nil {
 		return nil, err
 	}

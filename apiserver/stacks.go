@@ -47,8 +47,9 @@ type applyEnvelope struct {
 	Manifests        *origin.Manifests
 
 	secrets     boundSecrets
-	undescribed []*state.Job // the conversions among Jobs, if Manifests is missing
-	isCheck     bool         // the request is for checkApply
+	versions    []*apply.Version // of Jobs
+	undescribed []*state.Job     // the conversions among Jobs, if Manifests is missing
+	isCheck     bool             // the request is for checkApply
 }
 
 // appliedJSON is api.ApplyJob with the job still in JSON.
@@ -58,15 +59,6 @@ type appliedJSON struct {
 	Submission     *state.Submission
 	Release        *state.Release
 	Project        *api.ProjectValues
-}
-
-// record returns the release to store with the parsed job. It adds to a Compose project what its checkout lacks.
-func (a appliedJSON) record(snap *state.Snapshot, job *state.Job) (r *state.Release, warnings []string, err error) {
-	if r, err = releaseOf(snap, job, a.Submission, a.Release); err != nil {
-		return nil, nil, err
-	}
-	warnings, err = apply.ContinueProject(snap, job, r, a.Release == nil)
-	return r, warnings, err
 }
 
 // jobNotes holds the warnings and image pins of one applied job.
@@ -115,10 +107,12 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 			pins, kept.newerImages = pinning.KeepBuilds(snap.Job(job.Namespace, job.ID), job, a.Project, req.Pin)
 			kept.pins = append(pins, kept.pins...)
 		}
-		release, keptFiles, err := a.record(snap, job)
+		version, keptFiles, err := c.versionOf(snap, job, a, req.Allow)
 		if err != nil {
 			return cmd, nil, err
 		}
+		release := version.Release()
+		req.versions = append(req.versions, version)
 		values, err := c.bindValues(snap, req, a, job, release)
 		if err != nil {
 			return cmd, nil, err
@@ -145,10 +139,11 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		return cmd, nil, err
 	}
 	for i, a := range cmd.Jobs {
-		notes[i].warnings = append(notes[i].warnings, warnings[a.Job]...)
-		if err := c.confineVolumes(snap, a.Job); err != nil { // it may have inherited a count
+		dropped, err := req.checkRemovals(snap, i)
+		if err := errs.First(err, c.confineVolumes(snap, a.Job)); err != nil { // it may have inherited a count
 			return cmd, nil, err
 		}
+		notes[i].warnings = slices.Concat(notes[i].warnings, warnings[a.Job], dropped)
 	}
 
 	if len(notes) > 0 {

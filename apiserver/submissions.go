@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
@@ -43,25 +44,47 @@ func readSubmission(c *call, snap *state.Snapshot) (*api.JobSubmission, error) {
 	return &api.JobSubmission{Version: version, Submission: *text}, nil
 }
 
-// releaseOf returns the record to store with a submitted job, or nil if the job needs none or the cluster's level has
-// none. file may be one that is too large to store.
-func releaseOf(
-	snap *state.Snapshot, job *state.Job, file *state.Submission, given *state.Release,
-) (*state.Release, error) {
+// versionOf returns a submitted job with its record, and adds to a Compose project what its checkout lacks. The
+// submission may be one that is too large to store.
+func (c *call) versionOf(snap *state.Snapshot, job *state.Job, a appliedJSON, allow api.Allow) (
+	v *apply.Version, warnings []string, err error,
+) {
+	file := a.Submission
 	if file != nil && file.Source == "" {
 		file = nil
 	}
-	isBare := file == nil && given == nil && snap.Job(job.Namespace, job.ID) == nil
-	if isBare || snap.Level() < feature.ReleaseRecords {
-		return nil, nil
+
+	isBare := file == nil && a.Release == nil && snap.Job(job.Namespace, job.ID) == nil
+	v = &apply.Version{
+		Job: job, Record: origin.Record(snap, job, file, a.Release), Project: a.Project, Author: c.author(), Allow: allow,
+		IsRecorded:  !isBare && snap.Level() >= feature.ReleaseRecords,
+		IsInherited: a.Release == nil || a.Release.Origin == "",
+	}
+	if problem := v.Record.Check(); problem != "" && v.IsRecorded {
+		return nil, nil, api.NewError(api.CodeInvalid, "correct or omit it", "the Release of job %q is invalid: %s",
+			job.ID, problem)
 	}
 
-	r := origin.Record(snap, job, file, given)
-	if problem := r.Check(); problem != "" {
-		return nil, api.NewError(api.CodeInvalid, "correct or omit it", "the Release of job %q is invalid: %s", job.ID,
-			problem)
+	warnings, err = v.ContinueProject(snap)
+	return v, warnings, err
+}
+
+// checkVersion treats a job that is submitted alone as an apply does. release is nil if none is to be stored.
+func (c *call) checkVersion(job *state.Job, a appliedJSON, allow api.Allow) (
+	release *state.Release, values boundValues, err error,
+) {
+	snap := c.s.b.State.Snapshot()
+	v, kept, err := c.versionOf(snap, job, a, allow)
+	if err != nil {
+		return nil, values, err
 	}
-	return &r, nil
+	if values, err = c.keepEnvChanges(snap, job, a.Submission, v.Release()); err != nil {
+		return nil, values, err
+	}
+
+	dropped, err := v.CheckRemovals(snap)
+	values.warnings = slices.Concat(kept, values.warnings, dropped)
+	return v.Release(), values, err
 }
 
 // storableSubmission returns the job file to store with a job, or a warning if it cannot be stored. A problem with the

@@ -3,6 +3,8 @@ package apply
 import (
 	"cmp"
 
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 )
@@ -31,35 +33,64 @@ func CheckStandalone(snap *state.Snapshot, namespace, id string) error {
 		"project %q already exists, and a Compose file alone lacks its secrets and mounted files", id)
 }
 
+// Version is a submitted version of a job, with what its request says about it.
+type Version struct {
+	Job    *state.Job
+	Record state.Release
+	// IsRecorded is set if the cluster will store Record. IsInherited is set if the request had none, so that its
+	// directory is unknown.
+	IsRecorded, IsInherited bool
+
+	Project *api.ProjectValues // nil unless the request comes from a checkout of a Compose project
+	Author  string             // see inputs.Checkout
+	Allow   api.Allow
+}
+
+// Release returns the record to store with the version, or nil.
+func (v *Version) Release() *state.Release {
+	if !v.IsRecorded {
+		return nil
+	}
+	return &v.Record
+}
+
 // ContinueProject compares the job of a Compose project with its stored version. It refuses what another directory
-// would break, and adds to the job and its record what that directory lacks. release may be nil. isInherited is set if
-// the request had none, so that its directory is unknown.
-func ContinueProject(snap *state.Snapshot, j *state.Job, release *state.Release, isInherited bool) (
-	warnings []string, err error,
-) {
-	old := storedProject(snap, j.Namespace, j.ID)
-	if old.Job == nil || release == nil || release.Origin != state.FromCompose {
+// would break, and adds to the job and its record what that directory lacks.
+func (v *Version) ContinueProject(snap *state.Snapshot) (warnings []string, err error) {
+	if v.Record.Origin != state.FromCompose {
 		return nil, nil
 	}
 
-	next := project{Job: j}
-	if !isInherited {
-		next.release = *release
-	}
-	if err := next.checkName(old); err != nil {
-		return nil, err
-	}
-	if err := next.checkSources(old); err != nil {
-		return nil, err
+	old, next := storedProject(snap, v.Job.Namespace, v.Job.ID), project{Job: v.Job}
+	if !v.IsInherited {
+		next.release = v.Record
 	}
 
-	// A shallow or local clone knows less than the next clone may need.
-	if was, is := old.release.Project, &release.Project; is.InGit() && was.Same(*is) {
-		is.Root, is.Remote = cmp.Or(is.Root, was.Root), cmp.Or(is.Remote, was.Remote)
+	// Below level 8, no record tells whether the directory is the earlier one.
+	if old.Job != nil && v.IsRecorded {
+		if err := errs.First(next.checkName(old), next.checkSources(old)); err != nil {
+			return nil, err
+		}
+
+		// A shallow or local clone knows less than the next clone may need.
+		if was, is := old.release.Project, &v.Record.Project; is.InGit() && was.Same(*is) {
+			is.Root, is.Remote = cmp.Or(is.Root, was.Root), cmp.Or(is.Remote, was.Remote)
+		}
+
+		next.keepFileMounts(snap, old)
+		warnings = next.keepCopiedFiles(old)
 	}
 
-	next.keepFileMounts(snap, old)
-	return next.keepCopiedFiles(old), nil
+	if v.Project == nil {
+		return warnings, nil
+	}
+	if old.Job == nil {
+		old.Job = &state.Job{}
+	}
+	if err := v.checkMounts(snap, old); err != nil {
+		return nil, err
+	}
+	return warnings, v.mergeSeeds(snap, old)
 }
 
 // checkName refuses to replace a job only because a directory has its name.

@@ -4,6 +4,7 @@
 //   - origin: the Kubernetes objects and the builds that a stored job was made from
 //   - jobfile, projectnames: write and edit the job file of a container, and name the services of a Compose project
 //   - taskconfig, jobcheck: decode the config blocks of tasks, and validate them before a job is scheduled
+//   - routers: the Traefik routers and their guards in the tags of a service
 //   - templates: the language of template blocks
 //   - apart: parses untrusted input in a separate process
 //   - hcltext, sops, traefikfile: read hand-written HCL, files that SOPS has encrypted, and Traefik's files

@@ -54,6 +54,7 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 	for _, in := range given {
 		stored := k.Find(in.Kind, in.Name)
 		if in.Absent && stored != nil && !stored.Absent {
+			merged = append(merged, *stored)
 			continue
 		}
 

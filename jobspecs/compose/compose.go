@@ -13,6 +13,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/jobspecs/internal/hclgen"
+	"github.com/drover-io/drover/jobspecs/routers"
+	"github.com/drover-io/drover/state"
 )
 
 // Source is the content of a Compose file and its name for errors.
@@ -44,6 +46,8 @@ type Input struct {
 	// cannot fill others.
 	Copies     []string
 	KeepCopies bool
+	// Stored is that job, or nil. A read-only mount that the checkout lacks keeps the files that are part of it.
+	Stored *state.Job
 
 	// Unguarded is set if the cluster is below level 8. Its leader may start an older version on a newer one's data,
 	// unless the job forbids that.
@@ -101,10 +105,11 @@ type Result struct {
 	Profiles []string
 	Scale    map[string]int
 
-	// Mounts lists the mounts of the project's paths that need the caller's attention.
+	// Mounts lists the mounts of the project's paths.
 	Mounts []Mount
 
-	knowsTraefik bool // see converter
+	// KnowsTraefik is set if the project has a Traefik service, and its whole configuration was read.
+	KnowsTraefik bool
 }
 
 // Fill is the initial content of a volume.
@@ -181,7 +186,7 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 
 	r := &Result{
 		Name: p.Name, Job: job, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Values: c.values,
-		Builds: c.builds, Mounts: c.reported, knowsTraefik: c.knowsTraefik, Extended: c.isRelease(),
+		Builds: c.builds, Mounts: c.reported, KnowsTraefik: c.knowsTraefik, Extended: c.isRelease(),
 		DefaultName: !v.isNamed, Profiles: p.Profiles, Scale: in.scales(p),
 	}
 	if in.Apply {
@@ -234,7 +239,7 @@ type converter struct {
 
 	pools map[string]poolSettings // by the name of the volume
 
-	guards       []guard
+	guards       []routers.Guard
 	knowsTraefik bool // the project has a Traefik service, and its configuration was read
 }
 

@@ -33,8 +33,9 @@ type Mount struct {
 	Service, Target, Path string
 	Volume                string // "" if the files are part of the job
 
-	Empty bool // this checkout has no files at Path
-	State CopyState
+	Follows bool // it is read-only, and each version has its own files
+	Empty   bool // this checkout has no files at Path
+	State   CopyState
 }
 
 // CopyState tells why a Mount has no copy of the path's current files.
@@ -42,9 +43,8 @@ type CopyState int
 
 // The states of a Mount.
 const (
-	CopyKept      CopyState = iota + 1 // it keeps a volume of Input.Copies, which has other files
-	CopyNotMade                        // it has the path's first copy because of Input.KeepCopies
-	CopyAbandoned                      // the path has a volume in Input.Copies, but now counts as data
+	CopyKept    CopyState = iota + 1 // it keeps the files that the stored job has
+	CopyNotMade                      // it has the path's first copy because of Input.KeepCopies
 )
 
 // pathCopy is the volume for the files of a path.
@@ -79,12 +79,8 @@ func (c *converter) follow(s *service, root boundPath, m *mount) CopyState {
 
 // copyOf chooses the volume for a path.
 func (c *converter) copyOf(root boundPath) pathCopy {
-	earlier := c.earlierCopy(root)
 	var asData pathCopy
-	if earlier.name != "" {
-		asData.state = CopyAbandoned
-	}
-
+	earlier := c.earlierCopy(root)
 	switch {
 	case c.isWritten(root):
 		return asData
@@ -126,7 +122,7 @@ func (c *converter) earlierCopy(root boundPath) pathCopy {
 	return pathCopy{}
 }
 
-// report adds a mount to Result.Mounts if it needs attention.
+// report adds a mount to Result.Mounts.
 func (c *converter) report(s *service, p boundPath, m mount, state CopyState) {
 	if !c.in.Apply || !p.inProject() {
 		return
@@ -136,9 +132,13 @@ func (c *converter) report(s *service, p boundPath, m mount, state CopyState) {
 	if m.volume != nil {
 		r.Volume = m.volume.name
 	}
-	if r.Empty || r.State != 0 {
-		c.reported = append(c.reported, r)
+	r.Follows = m.readOnly && (r.Volume == "" || strings.HasPrefix(r.Volume, CopyPrefix(c.project.Name)))
+
+	isKept := func(f embeddedFile) bool { return f.target == m.target && f.kept != nil }
+	if slices.ContainsFunc(c.files[s.Name], isKept) {
+		r.Empty, r.State = true, CopyKept
 	}
+	c.reported = append(c.reported, r)
 }
 
 // lacksFiles reports whether a path is missing, or has only the files that keep an empty directory in Git.
@@ -152,11 +152,15 @@ func lacksFiles(source string) bool {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		if name != root && slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, d.Name()) {
+		if name != root && keepsDirectory(d.Name()) {
 			return nil
 		}
 		return fs.ErrExist
 	})
+}
+
+func keepsDirectory(name string) bool {
+	return name == ".gitkeep" || name == ".keep" || name == ".gitignore"
 }
 
 // isWritten reports whether a service of any profile can write in a path.

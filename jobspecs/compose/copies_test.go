@@ -47,11 +47,5 @@ func TestEarlierCopies(t *testing.T) {
 			}
 		}
 
-		if _, r := mounted(files{name: "\x00"}, source, "", false, earlier); r.Mounts[0].State != CopyAbandoned {
-			t.Errorf("without :ro, got %+v", r.Mounts)
-		}
-		if _, r := mounted(files{name: "\x00"}, source, ":ro", true); r.Fills[0].Volume != "shop_"+source {
-			t.Errorf("without the permission for copies, got %+v", r.Fills)
-		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/jobspecs/internal/hclgen"
+	"github.com/drover-io/drover/state"
 )
 
 // Limits on the files that are embedded in a job, which every server stores.
@@ -39,6 +40,9 @@ type embeddedFile struct {
 	readOnly bool
 	partial  bool // the directory has more files than these
 	withKey  bool // its service mounts a private key
+
+	inMemory bool             // the kept files have secrets
+	kept     []state.Template // those of the stored job, with destinations relative to dest, if the checkout lacks the path
 }
 
 // embeddedFiles returns the project files that a service mounts.
@@ -53,11 +57,14 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 			f.dest = fmt.Sprintf("%s/%d-%s", dir, n, base)
 		}
 		used[f.dest] = true
+		if f.inMemory {
+			f.dest = "secrets/" + f.dest
+		}
 		out = append(out, f)
 	}
 	for _, v := range s.Volumes {
 		f := embeddedFile{key: "volumes", target: v.Target, readOnly: v.ReadOnly}
-		if v.Type == types.VolumeTypeBind && c.read(v.Source, &f) {
+		if v.Type == types.VolumeTypeBind && (c.keep(s.Name, v.Source, &f) || c.read(v.Source, &f)) {
 			add(f, "local")
 		}
 	}
@@ -108,7 +115,7 @@ func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig
 		f.texts = []string{c.variables.mark(o.Environment, value)}
 	case o.Content != "":
 		f.texts = []string{o.Content}
-	case o.File != "" && c.read(o.File, &f):
+	case o.File != "" && (c.keep(service, o.File, &f) || c.read(o.File, &f)):
 		if perms != "" {
 			f.perms = perms
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/jobspecs/jobfile"
+	"github.com/drover-io/drover/jobspecs/routers"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/rule"
 )
@@ -132,7 +133,7 @@ func (c *converter) checkRoutable(s *service) bool {
 
 func (s *service) hasTraefikRoutes() bool {
 	tags, _ := labels(s)
-	return len(routersIn(tags)) > 0 || hasStreamRouter(tags)
+	return len(routers.In(tags)) > 0 || routers.HasStream(tags)
 }
 
 // routePort returns the key port, or else the only TCP port that the service declares. Otherwise it refuses the service

@@ -171,6 +171,8 @@ func (c *converter) templates(s *service, f embeddedFile, task *body) {
 	encodes := f.path != "" && slices.ContainsFunc(f.texts, isChangedByHCL)
 
 	switch {
+	case f.kept != nil:
+		f.keptTemplates(task)
 	case !c.hasSecrets(f) && !f.partial && !(encodes && c.in.Apply):
 		f.template(task)
 	case f.path == "":

@@ -128,52 +128,14 @@ func TestTraefikOnOneAddressIsReported(t *testing.T) {
 	}
 }
 
-func TestRemovingTraefikOpensNoRoute(t *testing.T) {
-	_, stored := behindTraefik(t, staffFlag, nil, adminRule)
-	for _, c := range []struct {
-		keys, label string
-		refused     bool
-	}{
-		{"", adminRule, true},
-		{"", "traefik.http.routers.renamed.rule=Host(`a`)", true},
-		{"volumes: ['conf:/etc/traefik']", adminRule, true},
-		{"", "traefik.http.routers.admin.middlewares=staff", false},
-		{"command: --entrypoints.web.address=:80", adminRule, false},
+func TestKnowsTraefik(t *testing.T) {
+	for keys, want := range map[string]bool{
+		"":                                       false,
+		"volumes: ['conf:/etc/traefik']":         false,
+		"command: --entrypoints.web.address=:80": true,
 	} {
-		r, job := behindTraefik(t, c.keys, nil, c.label)
-		if err := r.CheckGuards(stored, job); (err != nil) != c.refused {
-			t.Errorf("%q with %s: got %v, want a refusal: %t", c.keys, c.label, err, c.refused)
-		}
-	}
-}
-
-func TestIncompleteCheckoutOpensNoRoute(t *testing.T) {
-	const flag, variable = "--entrypoints.web.http.middlewares=", "TRAEFIK_ENTRYPOINTS_WEB_HTTP_MIDDLEWARES"
-	const optional = "env_file: [{path: t.env, required: false}]"
-	complete := map[string]string{".env": "MW=staff\n" + variable + "=staff", "t.env": variable + "=staff"}
-	emptied := map[string]string{".env": "MW=\n" + variable + "=", "t.env": ""}
-
-	for _, c := range []struct{ keys, label, lacks string }{
-		{"environment: {" + variable + ": $MW}", adminRule, "MW"},
-		{"environment: [" + variable + "]", adminRule, variable},
-		{"command: ['" + flag + "${MW:-}']", adminRule, "MW"},
-		{"command: --ping " + flag + "$MW", adminRule, "MW"},
-		{optional, adminRule, "t.env"},
-		{optional + ", profiles: [proxy]", adminRule, "t.env"},
-		{"", "traefik.http.routers.admin.middlewares=$MW", "MW"},
-	} {
-		_, stored := behindTraefik(t, c.keys, complete, c.label)
-		r, job := behindTraefik(t, c.keys, nil, c.label)
-		if err := r.CheckGuards(stored, job); err == nil || !strings.Contains(err.Error(), "lacks: "+c.lacks+"\n") {
-			t.Errorf("%q: got %v, want a refusal that names %s", c.keys, err, c.lacks)
-		}
-		if err := r.CheckGuards(job, job); err != nil {
-			t.Errorf("%q: an unchanged project is refused: %v", c.keys, err)
-		}
-
-		r, job = behindTraefik(t, c.keys, emptied, c.label)
-		if err := r.CheckGuards(stored, job); err != nil {
-			t.Errorf("%q: empty values are refused: %v", c.keys, err)
+		if r, _ := behindTraefik(t, keys, nil, adminRule); r.KnowsTraefik != want {
+			t.Errorf("%q: got %t, want %t", keys, r.KnowsTraefik, want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 const (
@@ -43,7 +44,11 @@ type Result struct {
 }
 
 // Refusal explains why a change was refused.
-type Refusal struct{ Problems, Remedies []string }
+type Refusal struct {
+	Problems, Remedies []string
+	// Cause is Removes if pruning lifts one of the problems. A Refusal of Check otherwise has InputMissing.
+	Cause cause.Code
+}
 
 // Problem returns the first problems as one sentence.
 func (r *Refusal) Problem() string {
@@ -199,11 +204,16 @@ func (c *checker) checkUpdate(j *job) {
 		c.keepRecords(j)
 		c.keepAdmissions(j)
 	}
+
+	problems := len(c.refusal.Problems)
 	if j.stored.Origin != nil && !c.Prune {
 		c.checkLostObjects(j)
 	}
 	if !j.stored.isRecorded() && !c.Prune {
 		c.checkLostAccess(j)
+	}
+	if len(c.refusal.Problems) > problems {
+		c.refusal.Cause = cause.Removes
 	}
 
 	if j.Origin.KeepCount {
@@ -281,6 +291,7 @@ func (c *checker) spend(amount int) bool {
 func (c *checker) verdict() *Refusal {
 	switch {
 	case len(c.refusal.Problems) > 0:
+		c.refusal.Cause = cmp.Or(c.refusal.Cause, cause.InputMissing) // a workload or an object is not in the input
 		return &c.refusal
 	case c.work > maxWork:
 		return &Refusal{

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // IsConversion reports whether a job appears to come from the converter. source and stored may be nil.
@@ -123,6 +124,7 @@ func (c *checker) checkOpenings(j *job) {
 	if !c.Prune {
 		for _, effect := range closed {
 			c.refuse("", "%s would %s", j, effect)
+			c.refusal.Cause = cause.Removes
 		}
 	}
 	for _, effect := range effects {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/state/cause"
 )
 
 // Command is the subcommand that makes the agent's binary call Serve.
@@ -39,8 +41,9 @@ const (
 // Result is the result of an apply. Its texts are limited in size.
 type Result struct {
 	Outcome      Outcome
-	StackVersion uint64 // if the outcome is Applied or Unchanged
-	Error        string // if the outcome is Rejected
+	StackVersion uint64     // if the outcome is Applied or Unchanged
+	Error        string     // if the outcome is Rejected
+	Cause        cause.Code // of that error, if the leader has given one
 	Warnings     []string
 	Output       string // the end of what apply printed
 }

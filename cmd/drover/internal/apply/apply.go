@@ -164,9 +164,7 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if len(files.valid)+len(files.invalid) == 0 {
 		return o.applyOnlySecrets(ctx, a)
 	}
-	if err := o.compareProject(); err != nil {
-		return err
-	}
+	o.compareProject()
 	if err := files.err(); err != nil && !o.dryRun {
 		return err
 	}

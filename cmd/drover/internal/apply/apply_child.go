@@ -31,6 +31,9 @@ func FromGit(ctx context.Context, a *cli.App, req gitapply.Request) (res gitappl
 		res.Outcome = gitapply.Planned
 	} else if err != nil {
 		res.Outcome, res.Error = gitapply.Rejected, err.Error()
+		if e, fromAPI := errors.AsType[*api.Error](err); fromAPI {
+			res.Cause = e.Cause
+		}
 	}
 	return res
 }

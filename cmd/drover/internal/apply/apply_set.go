@@ -108,8 +108,8 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 
 		// The conversion depends on the version that it has read.
 		if applied := &s.Jobs[i]; j == o.projectJob {
-			applied.Project = &api.ProjectValues{Inputs: o.project.Inputs, Values: o.project.Values, Pull: o.pull}
 			s.project, s.fills, s.mayFill = j, o.fills(), !o.projectInput.KeepCopies
+			applied.Project = o.projectValues()
 			if applied.JobModifyIndex = 0; o.storedProject != nil {
 				applied.JobModifyIndex = o.storedProject.JobModifyIndex
 			}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -94,42 +93,26 @@ func parseProject(a *cli.App, in compose.Input, r *compose.Result) (jobFile, err
 	return jobFile{path: name, job: job, submission: source, release: release}, nil
 }
 
-// compareProject compares the project with its stored job. It finds the services that would stop, and chooses the stack
-// unless the user has.
-func (o *applyOptions) compareProject() error {
+// compareProject finds the services of the project that would stop, and chooses the stack unless the user has.
+func (o *applyOptions) compareProject() {
 	j := o.projectJob
 	if j == nil {
-		return nil
-	}
-
-	stored := o.storedProject
-	if stored != nil {
-		if err := o.project.CheckGuards(stored, j); err != nil {
-			return fmt.Errorf("nothing was applied because %w", err)
-		}
+		return
 	}
 
 	stack := j.ID
-	if stored != nil && !stored.Stop {
+	if stored := o.storedProject; stored != nil && !stored.Stop {
 		stack = cmp.Or(stored.Stack, stack)
 		kept := taskNames(j.TaskGroups)
 		o.orphans = slices.DeleteFunc(taskNames(stored.TaskGroups), func(name string) bool {
 			return slices.Contains(kept, name)
 		})
 	}
-	if len(o.orphans) > 0 && !o.prune {
-		return fmt.Errorf("nothing was applied because job %q has %s that the project lacks: %s\n"+
-			"  To stop removed or renamed services, add --prune. Their volumes are kept\n"+
-			"  To keep them, add the --profile or the -f that defines them\n"+
-			"  If the job is another application, choose a name with --project-name",
-			j.ID, cli.Plural(len(o.orphans), "service"), strings.Join(o.orphans, ", "))
-	}
 
 	// Other jobs are pruned only from a stack that the user has named.
 	if o.stack == "" {
 		o.stack, o.prune = stack, false
 	}
-	return nil
 }
 
 // prepareProject completes the job of the project, if there is one, from what the cluster has.
@@ -137,15 +120,8 @@ func (o *applyOptions) prepareProject(ctx context.Context, a *cli.App, files *jo
 	if o.project == nil {
 		return nil
 	}
-	c, err := a.Client()
-	if err != nil {
-		return err
-	}
 
-	if err := o.checkMounts(ctx, c); err != nil {
-		return err
-	}
-	if err := o.recordCheckout(ctx, c, o.projectFile(files).release); err != nil {
+	if err := o.recordCheckout(ctx, o.projectFile(files).release); err != nil {
 		return err
 	}
 	if err := o.buildProject(ctx, a, files.valid); err != nil {

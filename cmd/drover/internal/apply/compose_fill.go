@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"runtime"
 	"slices"
 	"time"
@@ -19,7 +18,6 @@ import (
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
-	"github.com/drover-io/drover/volumes/imagevolume"
 )
 
 // fillPoll is the time between two looks at a volume that its node or another apply is working on.
@@ -97,40 +95,6 @@ func (s *jobSet) printFills(w io.Writer, plan api.Plan) {
 			fmt.Fprintf(w, "Volume %q would be filled from %s.\n", fill.Volume, fill.Source)
 		}
 	}
-}
-
-// warnOfDroppedVolumes names the volumes whose data the next version of a project's job does not see.
-func warnOfDroppedVolumes(a *cli.App, stored, next *state.Job) {
-	dropped := map[string]bool{}
-	for _, use := range imagevolume.Without(stored).VolumeUses() { // the cluster warns of those
-		if !isOnlyRead(stored, use.Name) {
-			dropped[use.Name] = true
-		}
-	}
-	for _, use := range next.VolumeUses() {
-		maps.DeleteFunc(dropped, func(name string, _ bool) bool { return succeeds(use.Name, name) })
-	}
-
-	for _, name := range cli.SortedKeys(dropped) {
-		a.Warnf("the project no longer mounts volume %q. What its services wrote stays there; to "+
-			"get it, run `%s FILE`.", name, wording.Command("volume export", stored.Namespace, name))
-	}
-}
-
-// isOnlyRead reports whether a job mounts a volume, and only read-only.
-func isOnlyRead(j *state.Job, volume string) (mounted bool) {
-	for _, g := range j.TaskGroups {
-		for _, t := range g.Tasks {
-			for _, m := range t.VolumeMounts {
-				isVolume := g.Volumes[m.Volume].Source == volume
-				if isVolume && !m.ReadOnly {
-					return false
-				}
-				mounted = mounted || isVolume
-			}
-		}
-	}
-	return mounted
 }
 
 // volume returns nil if the volume does not exist.
@@ -224,6 +188,13 @@ func (f filler) create(ctx context.Context, name string) (done bool, err error) 
 }
 
 func (f filler) upload(ctx context.Context, fill compose.Fill) (done bool, err error) {
+	// The volume will have the checkout's files, so the leader must not take them for an edit.
+	for _, j := range f.set.Jobs {
+		if j.Project != nil {
+			j.Project.KeepFiles = append(j.Project.KeepFiles, fill.Volume)
+		}
+	}
+
 	var owner *fileOwner
 	if f.fromGit {
 		owner = writerOf(f.job, fill.Volume)

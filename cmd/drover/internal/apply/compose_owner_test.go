@@ -13,11 +13,8 @@ func TestPackForTheWriter(t *testing.T) {
 	task := func(user string, readOnly bool) state.Task {
 		return state.Task{User: user, VolumeMounts: []state.VolumeMount{{Volume: "v", ReadOnly: readOnly}}}
 	}
-	j := jobMounting("web up")
+	j := &state.Job{TaskGroups: []state.TaskGroup{{Volumes: map[string]state.VolumeRequest{"v": {Source: "up"}}}}}
 	g := &j.TaskGroups[0]
-	for _, request := range g.Volumes {
-		g.Volumes["v"] = request
-	}
 	g.Tasks = []state.Task{task("7", true), task("0", false), task("app", false), task("1234:56", false)}
 
 	var packed bytes.Buffer

@@ -10,9 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/compose"
-	"github.com/drover-io/drover/state"
 )
 
 func TestPack(t *testing.T) {
@@ -32,18 +30,5 @@ func TestPack(t *testing.T) {
 	}
 	if got, want := strings.Join(entries, " "), "wiki.js wiki.js/a wiki.js/b=wiki.js/a .drover-copies"; got != want {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestDroppedVolumeIsNamed(t *testing.T) {
-	job := func(other string) *state.Job {
-		volumes := map[string]state.VolumeRequest{"a": {Source: "kept"}, "b": {Source: other}}
-		return &state.Job{TaskGroups: []state.TaskGroup{{Count: 1, Volumes: volumes}}}
-	}
-
-	var out strings.Builder
-	warnOfDroppedVolumes(&cli.App{Err: &out}, job("old"), job("new"))
-	if got := out.String(); strings.Count(got, "Warning") != 1 || !strings.Contains(got, `"old"`) {
-		t.Errorf("got %q", got)
 	}
 }

@@ -18,14 +18,10 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/builder"
-	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/state"
 )
-
-// A writable path is copied into its volume once, because its services own the files from then on. Each release
-// records the seed, a digest of those files, so that an edit which would not arrive is refused.
 
 // maxHashedBytes limits the contents that an apply reads of one path, which may be a media library. Of further files,
 // only names and sizes count.
@@ -37,10 +33,13 @@ type checkout struct {
 	inputs  []string        // absolute paths of the files that the conversion reads
 	tracked map[string]bool // nil outside Git
 	ignored map[string]bool // directories end with a slash
+
+	untracked map[string]bool // likewise
 }
 
-// recordCheckout adds the project's directory and the seeds of its volumes to a release.
-func (o *applyOptions) recordCheckout(ctx context.Context, c *api.Client, release *state.Release) error {
+// recordCheckout adds the project's directory and the seeds of its volumes to a release, and its untracked files to
+// its inputs. A seed is a digest of the files that a volume is filled with once.
+func (o *applyOptions) recordCheckout(ctx context.Context, release *state.Release) error {
 	dir, err := filepath.Abs(o.projectInput.Dir)
 	if err != nil {
 		return err
@@ -49,17 +48,18 @@ func (o *applyOptions) recordCheckout(ctx context.Context, c *api.Client, releas
 	from := (&builder.Build{Build: compose.Build{Context: dir}}).Origin(ctx)
 	release.Project, release.DefaultName = from.Project, o.project.DefaultName && o.git == nil
 	release.Seeds = map[string]string{}
-	maps.Copy(release.Seeds, o.storedRelease.Seeds)
 
 	k := checkout{dir: dir, inputs: o.inputFiles(dir)}
-	if len(o.project.Fills) > 0 && from.Commit != "" {
-		var trackedErr, ignoredErr error
-		k.tracked, trackedErr = k.list(ctx, "--cached", "--recurse-submodules")
-		k.ignored, ignoredErr = k.list(ctx, "--others", "--ignored", "--exclude-standard", "--directory")
-		if err := errors.Join(trackedErr, ignoredErr); err != nil {
+	if len(o.project.Mounts) > 0 && from.Commit != "" {
+		var failures [3]error
+		k.tracked, failures[0] = k.list(ctx, "--cached", "--recurse-submodules")
+		k.ignored, failures[1] = k.list(ctx, "--others", "--ignored", "--exclude-standard", "--directory")
+		k.untracked, failures[2] = k.list(ctx, "--others", "--directory", "--no-empty-directory")
+		if err := errors.Join(failures[:]...); err != nil {
 			return err
 		}
 	}
+	o.project.Inputs = append(o.project.Inputs, k.mountedInputs(o.project.Mounts, o.projectInput.Kept)...)
 
 	for _, fill := range o.project.Fills {
 		if isCopy(fill.Volume) {
@@ -71,20 +71,9 @@ func (o *applyOptions) recordCheckout(ctx context.Context, c *api.Client, releas
 		if err != nil {
 			return fmt.Errorf("nothing was applied because %s cannot be read: %w", k.relative(fill.Source), err)
 		}
-
-		// A checkout that lacks all files, or just those that Git ignores, has not changed them.
-		all, _, _ := strings.Cut(seed, ",")
-		earlier := strings.Split(o.storedRelease.Seeds[fill.Volume], ",")
-		if seed == "" || (all != earlier[0] && slices.Contains(earlier, all)) {
-			continue
+		if seed != "" { // a checkout that lacks all files has not changed them
+			release.Seeds[fill.Volume] = seed
 		}
-
-		if all != earlier[0] && o.isEdit(fill) {
-			if err := o.checkUnfilled(ctx, c, fill.Volume, k.relative(fill.Source)); err != nil {
-				return err
-			}
-		}
-		release.Seeds[fill.Volume] = seed
 	}
 	return nil
 }
@@ -102,61 +91,69 @@ func (o *applyOptions) inputFiles(dir string) []string {
 	return names
 }
 
-// isEdit reports whether files that lack a matching seed count as changed.
-func (o *applyOptions) isEdit(fill compose.Fill) bool {
-	isKept := func(name string) bool {
-		inProject, _ := filepath.Abs(filepath.Join(o.projectInput.Dir, name)) // it has succeeded for the directory
-		return inProject == fill.Source || filepath.Clean(name) == fill.Source
-	}
-	if slices.ContainsFunc(o.keepFiles, isKept) {
-		return false
-	}
+// projectValues returns what accompanies the project's job.
+func (o *applyOptions) projectValues() *api.ProjectValues {
+	r := o.project
+	values := &api.ProjectValues{Inputs: r.Inputs, Values: r.Values, Pull: o.pull, KnowsTraefik: r.KnowsTraefik}
+	for _, fill := range r.Fills {
+		isSource := func(name string) bool {
+			abs, _ := filepath.Abs(inProject(o.projectInput.Dir, name)) // it has succeeded for the directory
+			return abs == fill.Source
+		}
+		if slices.ContainsFunc(o.keepFiles, isSource) {
+			values.KeepFiles = append(values.KeepFiles, fill.Volume)
+		}
 
-	// The previous release would have recorded the files if the path had had any.
-	isVolume := func(use state.VolumeUse) bool { return use.Name == fill.Volume }
-	wasEmpty := o.storedRelease.Project.Path != "" && slices.ContainsFunc(o.storedProject.VolumeUses(), isVolume)
-
-	// Without any record, the files may be those of the volume. That is not assumed for the source of a build.
-	hidesBuild := !o.build.never && slices.ContainsFunc(o.project.Builds, func(b compose.Build) bool {
-		rel, err := filepath.Rel(fill.Source, b.Context)
-		return err == nil && filepath.IsLocal(rel)
-	})
-	return o.storedRelease.Seeds[fill.Volume] != "" || wasEmpty || hidesBuild
-}
-
-// checkUnfilled refuses the edit of a path unless this apply fills its volume.
-func (o *applyOptions) checkUnfilled(ctx context.Context, c *api.Client, volume, name string) error {
-	v, err := filler{c: c, job: o.projectJob}.volume(ctx, volume)
-	if err != nil || v == nil || v.Unfilled || v.Status == api.VolumeDeleting {
-		return err
-	}
-
-	flag := "--keep-files " + wording.ShellQuote(name)
-	keep := "add " + flag
-	if o.git != nil {
-		keep = "follow with `-- " + flag + "`"
-	}
-	return fmt.Errorf("nothing was applied because the files in %s have changed, and would not reach volume %q, which "+
-		"is filled only once\n"+
-		"  If the services only read them, add :ro to the mounts, and each apply delivers them\n"+
-		"  If the image has the same code, remove the mount at %s, which hides that\n"+
-		"  To keep the volume's files, or after you have copied the changes with `drover cp`, %s",
-		name, volume, o.mountedTargets(volume), keep)
-}
-
-// mountedTargets lists the places where the project mounts a volume.
-func (o *applyOptions) mountedTargets(volume string) string {
-	var targets []string
-	for _, g := range o.projectJob.TaskGroups {
-		for _, t := range g.Tasks {
-			for _, m := range t.VolumeMounts {
-				if g.Volumes[m.Volume].Source == volume && !slices.Contains(targets, m.Destination) {
-					targets = append(targets, m.Destination)
-				}
-			}
+		hidesBuild := func(b compose.Build) bool {
+			rel, err := filepath.Rel(fill.Source, b.Context)
+			return err == nil && filepath.IsLocal(rel)
+		}
+		if !o.build.never && slices.ContainsFunc(r.Builds, hidesBuild) {
+			values.BuildSources = append(values.BuildSources, fill.Volume)
 		}
 	}
-	return strings.Join(targets, ", ")
+	return values
+}
+
+// maxUntracked limits the new untracked files that an apply lists. A directory without tracked files counts as one.
+const maxUntracked = 100
+
+// mountedInputs returns the untracked files in read-only mounts, and tells the cluster which of the kept ones the
+// services still get.
+func (k checkout) mountedInputs(mounts []compose.Mount, kept []api.Input) (all []api.Input) {
+	mountOf := func(name string) int {
+		return slices.IndexFunc(mounts, func(m compose.Mount) bool {
+			return m.Follows && (m.Path == "." || strings.HasPrefix(name+"/", m.Path+"/"))
+		})
+	}
+
+	files := map[string]state.Input{}
+	for _, name := range slices.Sorted(maps.Keys(k.untracked)) {
+		isLitter := slices.Contains([]string{".", ".DS_Store", "__pycache__"}, path.Base(name))
+		if name = path.Clean(name); !isLitter && mountOf(name) >= 0 && len(files) < maxUntracked {
+			files[name] = state.Input{Local: true}
+		}
+	}
+
+	for _, in := range kept {
+		if in.Kind != state.InputFile || !in.Local {
+			continue
+		}
+
+		_, err := os.Lstat(inProject(k.dir, in.Name))
+		if i := mountOf(in.Name); i >= 0 && mounts[i].State == compose.CopyKept {
+			files[in.Name] = state.Input{Absent: true}
+		} else if err == nil { // it may have been committed since
+			files[in.Name] = state.Input{Local: files[in.Name].Local}
+		}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		in := files[name]
+		in.Kind, in.Name = state.InputFile, name
+		all = append(all, api.Input{Input: in})
+	}
+	return all
 }
 
 // list returns the output of `git ls-files`.

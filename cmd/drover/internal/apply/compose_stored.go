@@ -52,7 +52,7 @@ func (o *applyOptions) readProject(ctx context.Context, a *cli.App, found *input
 
 	o.storedProject, o.storedRelease = stored.Job, stored.Release
 	o.filled, o.stackIndex = stored.Filled, stored.StackModifyIndex
-	in.Kept, in.Copies = stored.Kept, copiesOf(stored.Job)
+	in.Kept, in.Copies, in.Stored = stored.Kept, copiesOf(stored.Job), stored.Job
 	in.KeepCopies, in.Unguarded = !stored.MayFill, stored.Level < feature.Healing
 	o.keepFlags(&in)
 	return in, o.keepFileList(a, found, &in, paths)

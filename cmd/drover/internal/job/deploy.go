@@ -285,7 +285,7 @@ func (o *deployOptions) register(
 
 	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
 		Job: result.Job, Submission: result.Submission, Pin: api.PinOff, EnforceIndex: true, JobModifyIndex: index,
-		Release: &release,
+		Release: &release, Allow: api.Allow{Removals: o.removes},
 	}, api.WriteOptions{})
 	if errors.Is(err, api.ErrConflict) {
 		if now, readErr := o.readJob(ctx, c); readErr == nil && now != index {

@@ -36,6 +36,7 @@ type deployOptions struct {
 
 	imageAfterDash bool
 	removeCommand  bool
+	removes        bool // a flag asks for a removal
 
 	envFiles      []string
 	envValues     map[string]string
@@ -202,6 +203,8 @@ func (o *deployOptions) complete(f *pflag.FlagSet, args []string) error {
 	s.CheckPath, s.Publish = ifGiven(f, "check-path", s.CheckPath), ifGiven(f, "publish", s.Publish)
 	s.FailFast = ifGiven(f, "fail-fast", &o.monitor.FailFast)
 	s.Before, s.RevertData = ifGiven(f, "before", s.Before), ifGiven(f, "revert-data", s.RevertData)
+	f.Visit(func(given *pflag.Flag) { o.removes = o.removes || strings.HasPrefix(given.Name, "remove-") })
+	o.removes = o.removes || (s.Publish != nil && !*s.Publish) || (s.Before != nil && *s.Before == "")
 	if o.removeEnvFile {
 		s.EnvFile = new("")
 	}

@@ -123,7 +123,8 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 	if err != nil {
 		return false, err
 	}
-	view, err := c.PlanJobAs(ctx, &api.JobPlanRequest{Job: job, Pin: mode}, api.QueryOptions{Namespace: job.Namespace})
+	req := &api.JobPlanRequest{Job: job, Pin: mode, Allow: o.preserve.allow}
+	view, err := c.PlanJobAs(ctx, req, api.QueryOptions{Namespace: job.Namespace})
 	if err != nil {
 		return false, err
 	}

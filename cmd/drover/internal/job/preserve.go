@@ -10,12 +10,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// preserveOptions holds the flags that keep values of the registered job instead of those in the job file.
-type preserveOptions struct{ counts, resources bool }
+// preserveOptions holds the flags that say what a job file may replace of the registered job.
+type preserveOptions struct {
+	counts, resources bool
+	allow             api.Allow
+}
 
 func (p *preserveOptions) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&p.counts, "preserve-counts", false, "keep the current counts of existing groups")
 	cmd.Flags().BoolVar(&p.resources, "preserve-resources", false, "keep the current resources of existing tasks")
+	cmd.Flags().BoolVar(&p.allow.Removals, "prune", false,
+		"remove the services, volumes, secrets and routes of an applied project that the file lacks")
 }
 
 // arguments returns the flags that another command needs to preserve the same values.
@@ -26,6 +31,9 @@ func (p *preserveOptions) arguments() []string {
 	}
 	if p.resources {
 		out = append(out, "--preserve-resources")
+	}
+	if p.allow.Removals {
+		out = append(out, "--prune")
 	}
 	return out
 }

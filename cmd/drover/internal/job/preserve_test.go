@@ -16,8 +16,11 @@ func TestPreserveOptions(t *testing.T) {
 	for _, c := range []struct {
 		keep          preserveOptions
 		count, memory int
-	}{{preserveOptions{counts: true}, 5, 64}, {preserveOptions{resources: true}, 1, 512}, {preserveOptions{true, true},
-		5, 512}} {
+	}{
+		{preserveOptions{counts: true}, 5, 64},
+		{preserveOptions{resources: true}, 1, 512},
+		{preserveOptions{counts: true, resources: true}, 5, 512},
+	} {
 		job := spec(1, 64)
 		c.keep.copyFrom(spec(5, 512), job)
 		if g := job.TaskGroups[0]; g.Count != c.count || g.Tasks[0].Resources.MemoryMB != c.memory {
@@ -26,7 +29,7 @@ func TestPreserveOptions(t *testing.T) {
 	}
 	other := spec(1, 64)
 	other.TaskGroups[0].Name = "new"
-	(&preserveOptions{true, true}).copyFrom(spec(5, 512), other)
+	(&preserveOptions{counts: true, resources: true}).copyFrom(spec(5, 512), other)
 	if other.TaskGroups[0].Count != 1 {
 		t.Error("a new group inherited the count of a different group")
 	}

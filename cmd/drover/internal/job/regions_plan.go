@@ -81,7 +81,7 @@ func (p *regionPlan) plan(ctx context.Context, pin *PinOptions, preserve *preser
 	if p.pinMode, pins, err = pin.Apply(ctx, p.app, p.client, p.job); err != nil {
 		return err
 	}
-	req := &api.JobPlanRequest{Job: p.job, Pin: p.pinMode}
+	req := &api.JobPlanRequest{Job: p.job, Pin: p.pinMode, Allow: preserve.allow}
 	if p.JobPlanResponse, err = p.client.PlanJobAs(ctx, req, api.QueryOptions{}); err != nil {
 		return err
 	}

@@ -113,7 +113,7 @@ func runJob(ctx context.Context, a *cli.App, o *runOptions, path string) error {
 	started := time.Now()
 	req := &api.JobRegisterRequest{
 		Job: job, EnforceIndex: o.checkIndex.Value != nil, JobModifyIndex: o.checkIndex.Or(0),
-		PreserveCounts: o.preserve.counts, Submission: o.file.Submission,
+		PreserveCounts: o.preserve.counts, Submission: o.file.Submission, Allow: o.preserve.allow,
 	}
 	resp, err := o.register(ctx, a, c, req)
 	if err != nil {
