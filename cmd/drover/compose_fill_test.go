@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/drover-io/drover/api"
@@ -56,6 +58,52 @@ func TestApplyFillsVolumesOnce(t *testing.T) {
 					t.Errorf("after the %s apply, %s lacks the first file", text, name)
 				}
 			}
+		}
+	})
+}
+
+func TestApplyPlansOnceAndOnlyBeforeItFills(t *testing.T) {
+	tier.Slow(t, "waits for a node to create two volumes")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		var mu sync.Mutex
+		var paths []string
+		proxy := h.bufferingProxy()
+		address := serveHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			mu.Lock()
+			paths = append(paths, r.URL.Path)
+			mu.Unlock()
+			proxy.ServeHTTP(w, r)
+		}))
+
+		dir := t.TempDir()
+		apply := func(services string, code int, want string) (requests string) {
+			t.Helper()
+			text := "{name: p, services: {" + services + "}}"
+			err := os.WriteFile(dir+"/compose.yml", []byte(text), 0o644)
+			for _, name := range []string{"/a", "/b", "/c"} {
+				err = errors.Join(err, os.MkdirAll(dir+name, 0o755), os.WriteFile(dir+name+"/file", []byte(name), 0o644))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			h.pipe("", "apply --no-pin -f "+dir+" --address "+address, code, want)
+
+			mu.Lock()
+			defer mu.Unlock()
+			requests, paths = strings.Join(paths, " "), nil
+			return requests
+		}
+
+		const web = "web: {image: app, volumes: [./a:/a, ./b:/b]}"
+		if got := apply(web, 0, "Filled volume"); strings.Count(got, "/apply/plan") != 1 {
+			t.Errorf("the first apply sent %s, want one plan", got)
+		}
+		if got := apply(web, 0, "unchanged"); got != "/v1/inputs/p /v1/jobs/apply" {
+			t.Errorf("the unchanged apply sent %s", got)
+		}
+		if got := apply("other: {image: app, volumes: [./c:/c]}", 1, "--prune"); strings.Contains(got, "/v1/volume") {
+			t.Errorf("the refused apply sent %s", got)
 		}
 	})
 }
