@@ -71,6 +71,22 @@ func (c *call) schedule(d *decidedApply, allow api.Allow, dryRun bool) (err erro
 	return nil
 }
 
+// checkPlacedAlone judges the edit of a project that is registered without an apply.
+func (c *call) checkPlacedAlone(snap *state.Snapshot, a state.AppliedJob, allow api.Allow) ([]string, error) {
+	if snap.Job(a.Job.Namespace, a.Job.ID) == nil || !isProject(snap, a) {
+		return nil, nil
+	}
+
+	d := decidedApply{
+		cmd: applyAll(snap, []*state.Job{a.Job}, nil, c.s.b.Now()), notes: make([]jobNotes, 1), before: snap,
+		projects: []int{0},
+	}
+	if err := c.schedule(&d, allow, false); err != nil && d.views != nil { // the registration reports other errors
+		return nil, err
+	}
+	return d.notes[0].warnings, nil
+}
+
 // trial returns the command for d.before. Concurrent changes do not fail it, because commitApply handles them.
 func (d *decidedApply) trial() state.ApplyJobs {
 	cmd := d.cmd

@@ -52,7 +52,7 @@ func TestOnlyAProjectWaitsForTheScheduler(t *testing.T) {
 	})
 }
 
-func TestProjectThatDoesNotFitIsRefusedWithItsDryRun(t *testing.T) {
+func TestProjectThatDoesNotFitIsRefusedOnEveryRoute(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		running := []state.AllocReport{startedReport(h.place("shop", "n1").ID)}
@@ -76,7 +76,8 @@ func TestProjectThatDoesNotFitIsRefusedWithItsDryRun(t *testing.T) {
 		c := h.client("s1")
 		_, dry := c.PlanApply(t.Context(), req)
 		_, applied := c.ApplyJobs(t.Context(), req, api.WriteOptions{})
-		for _, err := range []error{dry, applied} {
+		_, registered := c.RegisterJob(t.Context(), &api.JobRegisterRequest{Job: edited}, api.WriteOptions{})
+		for _, err := range []error{dry, applied, registered} {
 			e, ok := errors.AsType[*api.Error](err)
 			if !ok || e.Cause != cause.DoesNotFit || !strings.Contains(e.Message, "the running service web") {
 				t.Errorf("got %v", err)

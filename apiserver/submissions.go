@@ -83,7 +83,13 @@ func (c *call) checkVersion(job *state.Job, a appliedJSON, allow api.Allow) (
 	}
 
 	dropped, err := v.CheckRemovals(snap)
-	values.warnings = slices.Concat(kept, values.warnings, dropped)
+	if err != nil {
+		return nil, values, err
+	}
+
+	alone := state.AppliedJob{Job: job, Submission: a.Submission, Release: v.Release()}
+	moved, err := c.checkPlacedAlone(withVariables(snap, state.ApplyJobs{Variables: values.writes}), alone, allow)
+	values.warnings = slices.Concat(kept, values.warnings, dropped, moved)
 	return v.Release(), values, err
 }
 
