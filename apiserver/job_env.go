@@ -55,8 +55,12 @@ func listEnvFiles(c *call, snap *state.Snapshot) ([]api.EnvFileValue, error) {
 	return env.Names(), nil
 }
 
-// changeEnvFiles deploys a job with other values. Its earlier versions keep theirs, so a rollback restores them.
 func changeEnvFiles(c *call, req *api.EnvFileChange) (*api.JobRegisterResponse, error) {
+	return c.deployEnv([]api.EnvFileChange{*req})
+}
+
+// deployEnv deploys a job with other values. Its earlier versions keep theirs, so a rollback restores them.
+func (c *call) deployEnv(changes []api.EnvFileChange) (*api.JobRegisterResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	old, err := c.job(snap)
 	if err != nil {
@@ -81,7 +85,7 @@ func changeEnvFiles(c *call, req *api.EnvFileChange) (*api.JobRegisterResponse, 
 		cmd.Jobs[0].Submission = new(*source)
 	}
 	store := c.valueStore(snap, job)
-	warnings, err := c.changeEnv(snap, *req, &cmd.Jobs[0], store)
+	warnings, err := c.changeEnv(snap, changes, &cmd.Jobs[0], store)
 	if err != nil {
 		return nil, err
 	}
@@ -93,8 +97,8 @@ func changeEnvFiles(c *call, req *api.EnvFileChange) (*api.JobRegisterResponse, 
 	return c.commitVersion(cmd, warnings)
 }
 
-// changeEnv makes a change in the copy of a stored job, and gives that its record.
-func (c *call) changeEnv(snap *state.Snapshot, req api.EnvFileChange, a *state.AppliedJob, store *inputs.Store) (
+// changeEnv makes changes in the copy of a stored job, and gives that its record.
+func (c *call) changeEnv(snap *state.Snapshot, changes []api.EnvFileChange, a *state.AppliedJob, store *inputs.Store) (
 	warnings []string, err error,
 ) {
 	read := c.valueReader(snap, a.Job.Namespace)
@@ -109,8 +113,12 @@ func (c *call) changeEnv(snap *state.Snapshot, req api.EnvFileChange, a *state.A
 	if err != nil {
 		return nil, err
 	}
-	if warnings, err = env.Change(req, kept); err != nil {
-		return nil, err
+	for _, change := range changes {
+		more, err := env.Change(change, kept)
+		if err != nil {
+			return nil, err
+		}
+		warnings = append(warnings, more...)
 	}
 	if err := env.Save(store, a.Submission); err != nil {
 		return nil, err

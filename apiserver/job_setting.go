@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/apply/overrides"
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
@@ -35,6 +36,9 @@ func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse
 	err = errs.First(c.checkControl(snap, old), checkSetting(old, req), c.checkRedeployable(snap, old))
 	if err != nil {
 		return nil, err
+	}
+	if changes := asUnset(old, req); changes != nil {
+		return c.deployEnv(changes)
 	}
 	if err := errs.First(c.checkHostIsFree(snap, old, req.AddHost), c.keepSecret(snap, old, req)); err != nil {
 		return nil, err
@@ -70,6 +74,18 @@ func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse
 		cmd.Jobs[0].Release = &release
 	}
 	return c.commitVersion(cmd, slices.Concat(edited.Warnings, described, notes))
+}
+
+// asUnset translates the removal of a variable that `drover job env set` has assigned, which the job's file may lack.
+func asUnset(job *state.Job, req *deploy.SettingChange) (changes []api.EnvFileChange) {
+	if req.RemoveEnv == "" || !overrides.Assigns(job, req.Tasks, req.RemoveEnv) {
+		return nil
+	}
+
+	for _, task := range req.Tasks {
+		changes = append(changes, api.EnvFileChange{Unset: []string{req.RemoveEnv}, Task: task})
+	}
+	return changes
 }
 
 func checkSetting(job *state.Job, req *deploy.SettingChange) error {

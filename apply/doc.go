@@ -8,6 +8,8 @@
 // stopped job starts with, and finds the users of a variable. Its functions are pure, so a plan and a registration get
 // the same answer.
 //
+//	inputs           keeps the secrets and variables of a Compose project
+//	overrides        carries out `drover job env`, and repeats its changes in later releases
 //	jobchange        describes the difference between two versions of a job
 //	plan             describes an apply, and refuses edits of a project that do not fit or move a service
 //	prereq           lists what a cluster lacks for a set of jobs

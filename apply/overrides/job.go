@@ -296,6 +296,21 @@ func (t *task) saveAssigned(store *inputs.Store) error {
 	return err
 }
 
+// Assigns reports whether one of the tasks, given as GROUP/TASK, gets a variable from the block that Save adds.
+func Assigns(spec *state.Job, tasks []string, name string) bool {
+	assigns := func(t state.Template) bool {
+		return belongsTo(assigned, "")(t) && strings.Contains(t.EmbeddedTmpl, fmt.Sprintf(" %q %[1]q", name))
+	}
+	for _, g := range spec.TaskGroups {
+		for _, t := range g.Tasks {
+			if slices.Contains(tasks, g.Name+"/"+t.Name) && slices.ContainsFunc(t.Templates, assigns) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Record stores the table of changes, and names it in a release.
 func (j *Job) Record(release *state.Release, store *inputs.Store) (err error) {
 	rows := map[string]string{}

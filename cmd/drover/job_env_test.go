@@ -89,7 +89,8 @@ func TestEnvChangesSurviveDeploys(t *testing.T) {
 		h.pipe("KEY=first", "deploy --name shop --env-file - --detach", 0, "unchanged")
 		h.wantEnv("shop", "shop", "MODE=edited", "NEW=1", "KEY=second")
 
-		h.pipe("", "job env unset shop KEY NEW --detach", 0, "")
+		h.pipe("", "job env unset shop KEY --detach", 0, "")
+		h.changeSetting("shop", settingChange{Tasks: []string{"shop/shop"}, RemoveEnv: "NEW"}, isChanged, "template")
 		h.pipe("", "deploy --name shop --count 2 --detach", 0, "")
 		h.pipe("KEY=first", "deploy --name shop --env-file - --detach", 0, "unchanged")
 		h.wantEnv("shop", "shop", "KEY", "NEW")

@@ -98,7 +98,8 @@ function ChangeValue({ settings, v }: Props) {
     command:
       `drover job env set${namespaceFlag(job.Namespace)}${task && ` --task ${shellQuote(task)}`} ` +
       `${shellQuote(job.ID)} ${shellQuote(`${name}=-`)}`,
-    effect: `It redeploys every process that has the current value.${envFileNote(settings)}`,
+    effect: "It redeploys every process that has the current value. Later releases keep it until the file changes it.",
+    lasts: true,
   };
   const isSecret = storesSecret(v, value);
   const embedsSecret = hasSecret(shown ?? "");

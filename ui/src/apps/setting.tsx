@@ -66,6 +66,7 @@ export function SettingAction(p: {
   onOpen?: () => void;
   run: () => Promise<JobRegisterAnswer>;
   effect: string;
+  lasts?: boolean; // later releases keep the change
   replaces: string[]; // the groups whose allocations the change may replace
   children?: ComponentChildren;
 }) {
@@ -88,7 +89,7 @@ export function SettingAction(p: {
       {p.children && <div class="entries">{p.children}</div>}
       {blocked ? <p class="failed">{blocked}</p> : <p>This is a new release, which you can roll back. {p.effect}</p>}
       {!blocked && p.replaces.length > 0 && <SettingDowntime job={job} groups={p.replaces} />}
-      {overrideNote(app) && <p class="caution">{overrideNote(app)}</p>}
+      {!p.lasts && overrideNote(app) && <p class="caution">{overrideNote(app)}</p>}
     </Action>
   );
 }

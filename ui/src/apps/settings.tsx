@@ -21,7 +21,7 @@ import { overrideNote, type Settings, type Submitted } from "./setting";
 
 async function readJob(ID: string, Namespace: string, maySubmit: boolean): Promise<SettingsJob> {
   const job = (await read<JobView>(jobPath({ ID, Namespace }))).data!;
-  if (!JSON.stringify(job.TaskGroups).includes("secrets/.env_file.env")) return { ...job, envFile: [] };
+  if (!/secrets\/\.env_(file|set)\.env/.test(JSON.stringify(job.TaskGroups))) return { ...job, envFile: [] };
   if (!maySubmit || job.ScheduleOf) return job;
 
   const names = read<EnvFileValue[]>(query(`v1/vars/env/${encodeURIComponent(ID)}`, { namespace: Namespace }));
