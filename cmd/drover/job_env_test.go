@@ -80,7 +80,6 @@ func TestEnvChangesSurviveDeploys(t *testing.T) {
 
 		h.pipe("", "deploy --name shop --check-path /up --env MORE=1 --detach", 0, "keeps MODE, NEW, OLD")
 		h.pipe("", "deploy --name shop --check-path /up --detach", 0, "unchanged")
-		h.pipe(h.must("job", "inspect", "shop"), "job run - --detach", 0, "unchanged")
 		h.changeSetting("shop", settingChange{Group: "shop", AddHost: "a.test"}, isChanged, "ingress")
 		h.wantEnv("shop", "shop", "MODE=sesame", "NEW=1", "OLD", "MORE=1")
 
@@ -96,6 +95,10 @@ func TestEnvChangesSurviveDeploys(t *testing.T) {
 		h.wantEnv("shop", "shop", "KEY", "NEW")
 		h.pipe("KEY=third", "deploy --name shop --env-file - --detach", 0, "")
 		h.wantEnv("shop", "shop", "KEY=third")
+
+		h.pipe("", "job env set shop KEY=fourth MODE=set --detach", 0, "")
+		h.pipe(h.must("job", "inspect", "shop"), "job run - --detach", 0, "unchanged")
+		h.wantEnv("shop", "shop", "KEY=fourth", "MODE=set", "OLD")
 	})
 }
 
@@ -115,12 +118,14 @@ func TestEnvChangesSurviveApplies(t *testing.T) {
 		h.pipe("", "job env set shop NEW=1", 1, "several tasks")
 		h.pipe("", "job env set shop DB_PASSWORD=rotated MODE=set LEVEL=debug QUEUE=mq://v:x@new --detach", 0, "")
 		h.pipe("", "job env set shop NEW=1 --task web --detach", 0, "")
+		h.pipe("", apply+" --no-local", 0, "unchanged")
 		h.pipe("", "job env unset shop API_KEY --detach", 0, "no longer keeps API_KEY")
 		want := []string{"URL=db://u:rotated@db/live", "MODE=set", "LEVEL=debug", "QUEUE=mq://v:x@new", "NEW=1", "API_KEY"}
 		h.wantEnv("shop", "web", want...)
 		h.wantEnv("shop", "db", "POSTGRES_PASSWORD=rotated", "NEW")
 
-		h.pipe("", apply+" --no-local", 0, "unchanged")
+		h.pipe("", apply+" --no-local", 0, "API_KEY removed") // and not replaced with its default
+		h.wantEnv("shop", "web", want...)
 		h.pipe("", apply, 0, "keeps API_KEY, DB_PASSWORD, MODE, NEW, QUEUE")
 		h.pipe("", apply, 0, "unchanged")
 		h.wantEnv("shop", "web", want...)
@@ -142,7 +147,7 @@ func TestEnvChangesSurviveManifests(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies manifests")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
-		const apply, pod = "apply -f $TMP/app.yml --detach", "containers: [{name: c, image: " + kubeImage +
+		const apply, pod = "apply -f $TMP/app.yml", "containers: [{name: c, image: " + kubeImage +
 			", env: [{name: MODE, value: own}]}]"
 		h.file("app.yml", "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {selector: "+
 			"{matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {"+pod+"}}}}\n---\n"+
