@@ -28,7 +28,7 @@ type Secret struct {
 // keep other values, unless the user has chosen that. Replacing them unasked would rotate the passwords that a chart
 // generates each time that it is rendered.
 func (s Secret) Plan() (items map[string]string, plan api.PlannedSecret, err error) {
-	replaces := s.Allow.Secrets || (s.Decrypted && s.FromGit && !s.Allow.KeptSecrets)
+	replaces := s.replaces()
 
 	// A pipeline that has the key may leave it to another token to import the Secret.
 	mayBeImported := s.Decrypted && !replaces
@@ -63,6 +63,12 @@ func (s Secret) Plan() (items map[string]string, plan api.PlannedSecret, err err
 
 	plan.Added, plan.Changed, plan.Removed = differences(s.Stored, items)
 	return items, plan, nil
+}
+
+// replaces reports whether the variable follows the Secret. From Git, an encrypted one does, like a project's files.
+func (s Secret) replaces() bool {
+	followsFile := s.Decrypted && s.FromGit && !s.Allow.KeptSecrets
+	return s.Allow.Secrets || followsFile
 }
 
 func (s Secret) variable() string { return DescribeVariable(s.Namespace, s.Path) }

@@ -68,7 +68,7 @@ func (o *applyOptions) applyOnlySecrets(ctx context.Context, a *cli.App) error {
 	s.Manifests = o.manifestSet()
 
 	if isUnconfirmed := o.git != nil && o.git.Unconfirmed; o.dryRun || isUnconfirmed {
-		resp, err := c.PlanApply(ctx, &s.ApplyRequest)
+		resp, err := s.plan(ctx, c)
 		switch {
 		case err != nil:
 			return err

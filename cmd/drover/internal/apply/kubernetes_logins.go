@@ -45,7 +45,7 @@ func pullSecrets(ctx context.Context, c *api.Client, req *api.ApplyRequest) (
 // failed login is only a warning, because the workloads that name a pull secret have it in their auth blocks.
 func (s *jobSet) send(ctx context.Context, a *cli.App, c *api.Client) (*api.ApplyResponse, error) {
 	if len(s.logins) > 0 { // a refused apply must leave none
-		if _, err := c.PlanApply(ctx, &s.ApplyRequest); err != nil {
+		if _, err := s.plan(ctx, c); err != nil {
 			return nil, err
 		}
 	}
