@@ -34,7 +34,8 @@ func TestOnlyAProjectWaitsForTheScheduler(t *testing.T) {
 
 		job := testJob("shop", 1)
 		job.TaskGroups[0].Services = []state.Service{{
-			Name: "shop", Tags: []string{"traefik.enable=true", "traefik.http.routers.shop.rule=Host(`shop.test`)"},
+			Name: "shop", Provider: "nomad",
+			Tags: []string{"traefik.enable=true", "traefik.http.routers.shop.rule=Host(`shop.test`)"},
 		}}
 		req := &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: job, Release: &state.Release{Origin: state.FromCompose}}}}
 		dry, err := c.PlanApply(t.Context(), req)

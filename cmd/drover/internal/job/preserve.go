@@ -21,6 +21,8 @@ func (p *preserveOptions) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&p.resources, "preserve-resources", false, "keep the current resources of existing tasks")
 	cmd.Flags().BoolVar(&p.allow.Removals, "prune", false,
 		"remove the services, volumes, secrets and routes of an applied project that the file lacks")
+	cmd.Flags().BoolVar(&p.allow.Moves, "allow-moves", false,
+		"let the services of an applied project leave their address and image volumes behind")
 }
 
 // arguments returns the flags that another command needs to preserve the same values.
@@ -34,6 +36,9 @@ func (p *preserveOptions) arguments() []string {
 	}
 	if p.allow.Removals {
 		out = append(out, "--prune")
+	}
+	if p.allow.Moves {
+		out = append(out, "--allow-moves")
 	}
 	return out
 }
