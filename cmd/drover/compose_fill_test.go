@@ -66,6 +66,13 @@ func TestApplyPlansOnceAndOnlyBeforeItFills(t *testing.T) {
 	tier.Slow(t, "waits for a node to create two volumes")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
+
+		// The node runs no containers, so only a volume that it has can draw the others there.
+		first := api.VolumeCreateRequest{Name: "p_a", Unfilled: true, Type: api.VolumeTypeCreated}
+		if _, err := h.api.CreateVolume(t.Context(), first, api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+
 		var mu sync.Mutex
 		var paths []string
 		proxy := h.bufferingProxy()
@@ -102,7 +109,7 @@ func TestApplyPlansOnceAndOnlyBeforeItFills(t *testing.T) {
 		if got := apply(web, 0, "unchanged"); got != "/v1/inputs/p /v1/jobs/apply" {
 			t.Errorf("the unchanged apply sent %s", got)
 		}
-		if got := apply("other: {image: app, volumes: [./c:/c]}", 1, "--prune"); strings.Contains(got, "/v1/volume") {
+		if got := apply("other: {image: app, volumes: [./a:/a, ./b:/b, ./c:/c]}", 1, "--prune"); strings.Contains(got, "/v1/volume") {
 			t.Errorf("the refused apply sent %s", got)
 		}
 	})
