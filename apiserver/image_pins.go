@@ -43,7 +43,8 @@ func pinJobs(c *call, body *pinEnvelope) (*api.JobPinResponse, error) {
 	}
 
 	req := &api.JobPinRequest{
-		Pin: body.Pin, Stack: body.Stack, Project: body.Project, Group: body.Group, Task: body.Task, Logins: body.Logins,
+		Pin: body.Pin, Stack: body.Stack, Project: body.Project, Group: body.Group, Task: body.Task,
+		Logins: body.Logins,
 	}
 	var size state.ApplySize
 	for _, raw := range body.Jobs {

@@ -62,7 +62,8 @@ func TestVolumesOnTwoNodesCannotBeConnected(t *testing.T) {
 		}
 	}
 
-	err := Project{old: apart, job: jobMounting("db data dumps", "app shop.copy/site dumps"), volumes: volumes}.CheckSplit()
+	withCopy := jobMounting("db data dumps", "app shop.copy/site dumps")
+	err := Project{old: apart, job: withCopy, volumes: volumes}.CheckSplit()
 	if !strings.HasSuffix(fmt.Sprint(err), "volume move shop.copy/site --to m1") {
 		t.Errorf("got %v, want the advice to move the copy", err)
 	}
@@ -108,7 +109,8 @@ func TestNewDependencyOfARunningServiceMustFit(t *testing.T) {
 		Diff:    []state.DiffLine{{Path: "group.web.count"}, {Path: "group.cache"}},
 		Outcome: &state.PlanOutcome{Unplaced: []state.GroupExplanation{{TaskGroup: "cache"}}},
 	})
-	if causeOf(err) != cause.DoesNotFit || !strings.Contains(err.Error(), "cache, which the running service web needs") {
+	const want = "cache, which the running service web needs"
+	if causeOf(err) != cause.DoesNotFit || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -184,7 +186,8 @@ func TestMoveThatLosesSomethingNeedsConsent(t *testing.T) {
 		"drain":      func(p *Project, _ *state.PlanView) { p.settled = nil },
 		"constraint": func(p *Project, _ *state.PlanView) { p.job = tiedTo(p.job, []string{"queue"}, "b") },
 	} {
-		p := Project{old: jobMounting("queue"), job: jobMounting("queue shared"), settled: map[string]bool{"queue": true}}
+		p := Project{old: jobMounting("queue"), job: jobMounting("queue shared")}
+		p.settled = map[string]bool{"queue": true}
 		view := &state.PlanView{
 			Diff:    []state.DiffLine{{Path: "group.queue.volume.shared"}},
 			Outcome: &state.PlanOutcome{Moves: []state.PlannedMove{{TaskGroup: "queue", ImageVolumes: true}}},

@@ -24,8 +24,8 @@ func (p Project) checkMoves(view *state.PlanView, allow api.Allow) (warnings []s
 			continue
 		}
 
-		isSideEffect := isEdited(view.Diff, move.TaskGroup) && p.settled[move.TaskGroup] && !p.asksToMove(move.TaskGroup)
-		if isSideEffect && !allow.Moves {
+		isByEdit := isEdited(view.Diff, move.TaskGroup) && p.settled[move.TaskGroup]
+		if isByEdit && !p.asksToMove(move.TaskGroup) && !allow.Moves {
 			hint := "to keep it on " + move.From + ", make that node eligible and free resources there, or bring the " +
 				"service's volumes there with `drover volume move`; to accept the move, add --allow-moves"
 			return nil, refusal(cause.Moves, hint, "service %q would have to move from node %s to %s, so %s",

@@ -19,7 +19,8 @@ func version(number uint64, tasks ...string) *state.Job {
 			j.TaskGroups = append(j.TaskGroups, state.TaskGroup{Name: words[0], Count: 1})
 		}
 		g := j.Group(words[0])
-		g.Tasks = append(g.Tasks, state.Task{Name: words[1], Driver: "docker", Config: map[string]any{"image": words[2]}})
+		config := map[string]any{"image": words[2]}
+		g.Tasks = append(g.Tasks, state.Task{Name: words[1], Driver: "docker", Config: config})
 	}
 	return j
 }

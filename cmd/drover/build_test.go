@@ -70,3 +70,16 @@ func TestBuildsAreRecordedWithoutANewVersion(t *testing.T) {
 		wantBuild("stack")
 	})
 }
+
+func TestRefusedApplyBuildsNothing(t *testing.T) {
+	dir := buildDirectory(t)
+	aloneInVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.pipe("{name: stack, services: {db: {image: db}}}", "apply --no-pin -f -", 0, "Registered")
+
+		h.wantOutput("apply --no-pin -f "+dir+"/compose.yaml", 1, "--prune")
+		if _, err := os.Stat(dir + "/docker.pushed"); err == nil {
+			t.Error("the image was pushed although the apply was refused")
+		}
+	})
+}

@@ -89,7 +89,8 @@ func TestApplyPlansOnceAndOnlyBeforeItFills(t *testing.T) {
 			text := "{name: p, services: {" + services + "}}"
 			err := os.WriteFile(dir+"/compose.yml", []byte(text), 0o644)
 			for _, name := range []string{"/a", "/b", "/c"} {
-				err = errors.Join(err, os.MkdirAll(dir+name, 0o755), os.WriteFile(dir+name+"/file", []byte(name), 0o644))
+				err = errors.Join(err, os.MkdirAll(dir+name, 0o755),
+					os.WriteFile(dir+name+"/file", []byte(name), 0o644))
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -109,7 +110,9 @@ func TestApplyPlansOnceAndOnlyBeforeItFills(t *testing.T) {
 		if got := apply(web, 0, "unchanged"); got != "/v1/inputs/p /v1/jobs/apply" {
 			t.Errorf("the unchanged apply sent %s", got)
 		}
-		if got := apply("other: {image: app, volumes: [./a:/a, ./b:/b, ./c:/c]}", 1, "--prune"); strings.Contains(got, "/v1/volume") {
+
+		const renamed = "other: {image: app, volumes: [./a:/a, ./b:/b, ./c:/c]}"
+		if got := apply(renamed, 1, "--prune"); strings.Contains(got, "/v1/volume") {
 			t.Errorf("the refused apply sent %s", got)
 		}
 	})

@@ -19,13 +19,18 @@ func TestKeepBuilds(t *testing.T) {
 		want, newer string
 	}{
 		"moved tag":   {func(*api.ProjectValues, *state.Task) {}, running, current},
-		"new service": {func(p *api.ProjectValues, t *state.Task) { t.Name, p.Pins[0].Task = "b", "b" }, running, current},
-		"not pinned":  {func(p *api.ProjectValues, t *state.Task) { p.Pins, t.Config["image"] = nil, image }, running, ""},
 		"pull":        {func(p *api.ProjectValues, _ *state.Task) { p.Pull = true }, current, ""},
 		"pull policy": {func(_ *api.ProjectValues, t *state.Task) { t.Config["force_pull"] = true }, current, ""},
 		"import":      {func(p *api.ProjectValues, _ *state.Task) { p.Pins[0].Imported = true }, current, ""},
 		"own digest":  {func(p *api.ProjectValues, _ *state.Task) { p.Pins = nil }, current, ""},
 		"other tag":   {func(_ *api.ProjectValues, t *state.Task) { t.Config["image"] = image + "2" }, image + "2", ""},
+
+		"new service": {func(p *api.ProjectValues, t *state.Task) {
+			t.Name, p.Pins[0].Task = "other", "other"
+		}, running, current},
+		"not pinned": {func(p *api.ProjectValues, t *state.Task) {
+			p.Pins, t.Config["image"] = nil, image
+		}, running, ""},
 	} {
 		j := service(current)
 		task := &j.TaskGroups[0].Tasks[0]

@@ -21,7 +21,8 @@ func (s *jobSet) printImages(w io.Writer, plan api.Plan) {
 				state.ShortDigest(digest))
 		}
 		if p.PreviousImage != "" {
-			fmt.Fprintf(w, "Service %q: image %s replaces %s.\n", p.Name, shortImage(p.Image), shortImage(p.PreviousImage))
+			fmt.Fprintf(w, "Service %q: image %s replaces %s.\n", p.Name, shortImage(p.Image),
+				shortImage(p.PreviousImage))
 		}
 	}
 }
