@@ -4,9 +4,9 @@
 // This package refuses a version that would damage or lose data (data_guard*.go). Only a change is refused: a stored
 // job keeps running, and can be submitted again and scaled down. It compares a Compose project with its earlier
 // checkout (project*.go), a Kubernetes Secret with its variable (secrets.go), and the jobs of an apply with their stack
-// (members.go), and confines pruning to a stack. It also keeps unchanged pods, resolves Helm hooks, chooses what a
-// stopped job starts with, and finds the users of a variable. Its functions are pure, so a plan and a registration get
-// the same answer.
+// (members.go). It refuses a removal without --prune (removals*.go), and confines pruning to a stack. It also keeps
+// unchanged pods, resolves Helm hooks, chooses what a stopped job starts with, and finds the users of a variable. Its
+// functions are pure, so a plan and a registration get the same answer.
 //
 //	inputs           keeps the secrets and variables of a Compose project
 //	overrides        carries out `drover job env`, and repeats its changes in later releases

@@ -81,8 +81,8 @@ func TestComposePrune(t *testing.T) {
 		h.pipe(composeShop("web", "db"), "apply -f - --prune", 0, "")
 
 		renamed := composeShop("web", "database")
-		h.pipe(renamed, "apply -f -", 1, "that the project lacks: db")
-		h.pipe(renamed, "apply -f - --dry-run", 1, "that the project lacks: db")
+		h.pipe(renamed, "apply -f -", 1, "would lose the service db")
+		h.pipe(renamed, "apply -f - --dry-run", 1, "would lose the service db")
 		h.pipe(renamed, "apply -f - --prune --dry-run", 0, "1 service would be stopped")
 		h.pipe(renamed, "apply -f - --prune", 1, "Stop 1 service?")
 		h.wantJobs("default/blog:0 default/shop:0 default/web:0")

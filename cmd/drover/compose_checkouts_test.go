@@ -49,7 +49,7 @@ func TestEditOfFilledDirectoryIsRefused(t *testing.T) {
 		h.pipe("", shop, 1, refusal)
 		h.pipe("", shop+" --dry-run", 1, refusal)
 		h.pipe("", shop+" --keep-files ./late", 1, refusal)
-		h.applyAsLeader(apply.GitRun{}, false, "follow with `-- --keep-files data`")
+		h.applyAsLeader(apply.GitRun{}, false, "add --keep-files data (after `--`")
 		h.pipe("", shop+" --keep-files ./data", 0, "unchanged")
 		h.pipe("", shop, 0, "unchanged")
 
@@ -128,7 +128,7 @@ func TestAbsolutePathKeepsItsVolume(t *testing.T) {
 
 		// In the same directory, it is an edit.
 		h.mountingShop("/srv/pg:/data")
-		h.pipe("", "apply -f $TMP/shop --host-paths volumes", 0, "no longer mounts")
+		h.pipe("", "apply -f $TMP/shop --host-paths volumes --prune", 0, "no longer mounts")
 	})
 }
 
@@ -154,5 +154,35 @@ func TestDirectoryNameReplacesOnlyItsOwnProject(t *testing.T) {
 
 		h.must("job", "run", "--detach", h.file("web.hcl", plainJob("web")))
 		h.pipe("", "apply -f $TMP/web --prune --yes", 1, refusal)
+	})
+}
+
+func TestCloneKeepsReadOnlyMountsThatItLacks(t *testing.T) {
+	need.Program(t, "git")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.mountingShop("./.env:/app/.env:ro, ./conf:/conf:ro, ./certs:/certs:ro, ./run.sh:/run.sh:ro")
+		h.inTemp(`cd shop; mkdir conf certs; printf '.env\ncerts\nrun.sh\n' >.gitignore; echo a >conf/a
+			echo A=sesame >.env; echo '{{ ${a} %{b}' >certs/a; : >certs/empty; echo true >run.sh; chmod +x run.sh
+			git init -q; commit .; git clone -q . ../clone`)
+		h.pipe("", "apply -f $TMP/shop", 0, "")
+
+		for range 2 {
+			h.pipe("", "apply -f $TMP/clone --prune", 0, "keeps the files that it has in /certs")
+		}
+		h.inTemp("echo A=sesame2 >clone/.env")
+		h.pipe("", "apply -f $TMP/clone", 1, "--no-local")
+		h.pipe("", "apply -f $TMP/clone --no-local", 0, "keeps the files that it has in /app/.env")
+		h.pipe("", "apply -f $TMP/shop", 0, "unchanged")
+		h.wantJobs("default/shop:0")
+
+		// Its holder may delete an untracked file, and a committed one is no longer missed.
+		h.inTemp("echo b >shop/conf/b; echo c >shop/conf/c")
+		h.pipe("", "apply -f $TMP/shop", 0, "")
+		h.inTemp("rm shop/conf/c")
+		h.pipe("", "apply -f $TMP/shop", 0, "")
+		h.pipe("", "apply -f $TMP/clone --no-local", 1, "untracked file conf/b")
+		h.inTemp("commit shop; git -C clone pull -q")
+		h.pipe("", "apply -f $TMP/clone --no-local", 0, "unchanged")
 	})
 }

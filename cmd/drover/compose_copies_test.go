@@ -94,7 +94,8 @@ func TestReadOnlyMountLeavesFilledVolumeIntact(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		h.pipe("", apply, 0, `no longer mounts volume "p_icon"`)
+		h.pipe("", apply, 1, "would lose the volume p_icon")
+		h.pipe("", apply+" --prune", 0, `no longer mounts volume "p_icon"`)
 		h.pipe("", apply, 0, "unchanged")
 		h.wantJobs("default/p:1")
 		h.must("volume", "status", "p_icon")
