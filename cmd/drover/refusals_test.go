@@ -43,9 +43,9 @@ func writeFile(name, text string) string { return "cat >" + name + " <<'END'\n" 
 
 // writeShop returns a script that writes a project. Its service web has further keys, and it has further services.
 func writeShop(keys string, services ...string) string {
-	text := "name: shop\nvolumes: {data: {}, other: {}}\nservices:\n  web: {image: " + kubeImage + ", " + keys + "}"
+	text := "name: shop\nvolumes: {data: {}, other: {}}\nservices:\n  web: {image: app:1, " + keys + "}"
 	for _, s := range services {
-		text += "\n  " + strings.Replace(s, "{", "{image: "+kubeImage+", ", 1)
+		text += "\n  " + strings.Replace(s, "{", "{image: app:1, ", 1)
 	}
 	return writeFile("compose.yml", text)
 }
@@ -143,6 +143,7 @@ func TestEveryClientGetsTheSameRefusal(t *testing.T) {
 }
 
 func (c refusalCase) run(h *storyCluster) {
+	h.pipe("name: app:1", "image import -", 0, "Imported")
 	h.inTemp("mkdir shop; cd shop; printf '*.local\\n.env\\n' >.gitignore\n" + c.before +
 		"git init -q; commit .; git clone -q . ../clone; cd ../clone\n" + c.after)
 

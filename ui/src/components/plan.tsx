@@ -10,8 +10,14 @@ import { PlacementFailures } from "./placementfailures";
 const maxNodes = 12;
 
 /** Requests a plan from the scheduler. This does not change the cluster. */
-export const fetchPlan = (job: Job) =>
-  write<JobPlanAnswer>(query(`v1/job/${encodeURIComponent(job.ID)}/plan`, { namespace: job.Namespace }), { Job: job });
+export const fetchPlan = (job: Job, removals = false) =>
+  write<JobPlanAnswer>(query(`v1/job/${encodeURIComponent(job.ID)}/plan`, { namespace: job.Namespace }), {
+    Job: job,
+    ...allowing(removals),
+  });
+
+/** Returns the field of a request that lets it remove parts of a project, as --prune does. */
+export const allowing = (removals: boolean) => (removals ? { Allow: { Removals: true } } : {});
 
 const sum = (plan: JobPlanAnswer, field: "Place" | "Replace" | "Stop" | "InPlace" | "Unplaced" | "Held" | "Preempt") =>
   (plan.Groups ?? []).reduce((n, g) => n + (g[field] ?? 0), 0);

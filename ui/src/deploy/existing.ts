@@ -1,5 +1,6 @@
 // Changes to an existing job through the generator.
 import { ApiError, query, read, write } from "../api";
+import { allowing } from "../components/plan";
 import { jobSpec } from "../components/submission";
 import { jobPath } from "../jobs/address";
 import type {
@@ -64,7 +65,7 @@ export async function checkUnchanged(job: JobView) {
   throw new ApiError("conflict", message, "Reload the page, and make your change again.");
 }
 
-export const registerChange = (job: JobView, result: JobGenerateAnswer) =>
+export const registerChange = (job: JobView, result: JobGenerateAnswer, removals = false) =>
   write(query("v1/jobs", { namespace: job.Namespace }), {
     Job: result.Job,
     Submission: result.Submission,
@@ -73,4 +74,5 @@ export const registerChange = (job: JobView, result: JobGenerateAnswer) =>
     Pin: "off",
     EnforceIndex: true,
     JobModifyIndex: job.JobModifyIndex,
+    ...allowing(removals),
   });

@@ -100,6 +100,7 @@ interface Change {
   warnings: string[];
   result: JobGenerateAnswer;
   plan: JobPlanAnswer;
+  removals: boolean; // the user has turned off the port or the command before each deployment
 }
 
 function ChangeForm({ base, group, task, note }: { base: Editable; group: TaskGroup; task: Task; note?: string }) {
@@ -125,7 +126,8 @@ function ChangeForm({ base, group, task, note }: { base: Editable; group: TaskGr
       await checkUnchanged(job);
       const warnings = !service && settings.Port ? await serviceWarnings(job.ID, job.Namespace) : [];
       const result = await generate(changeRequest(base, settings));
-      setChange({ values, warnings, result, plan: await fetchPlan(result.Job!) });
+      const removals = settings.Publish === false || settings.Before === "";
+      setChange({ values, warnings, result, removals, plan: await fetchPlan(result.Job!, removals) });
     });
   };
   return (
@@ -158,7 +160,7 @@ function Review({ job, change }: { job: JobView; change: Change }) {
 
   const deploy = async () => {
     await checkUnchanged(job);
-    await registerChange(job, change.result);
+    await registerChange(job, change.result, change.removals);
     const fromApplication = getParam("from") === "application";
     navigate(fromApplication ? applicationURL(applicationOfJob(job.ID, job.Namespace)) : jobURL(job.ID, job.Namespace));
   };

@@ -9,7 +9,7 @@ import { getParam, navigate, parseNamespacedID, jobURL } from "../router";
 import { Panel, ErrorPanel } from "../components/common";
 import { Diff } from "../components/diff";
 import { Editor } from "../components/editor";
-import { Plan, fetchPlan } from "../components/plan";
+import { Plan, allowing, fetchPlan } from "../components/plan";
 import { type Draft, saveDraft, loadSavedDraft, fetchDraft, jobSpec } from "../components/submission";
 import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersionsAnswer, TextNote } from "../types";
 import { ConversionNotes } from "../deploy/compose";
@@ -30,6 +30,7 @@ interface PlanResult {
   view: JobPlanAnswer;
   warnings: string[];
   scaled: Map<string, number>; // see scaledCounts
+  removals: boolean; // the user has accepted what this draft removes
 }
 
 /** Returns a key for the source and the input variables, because a plan depends on both. */
@@ -63,18 +64,24 @@ const submissionOf = (d: Draft) => ({
   Variables: d.variables,
 });
 
-async function makePlan(d: Draft, namespace: string, preserveCounts: boolean, form?: Proposal): Promise<PlanResult> {
+async function makePlan(
+  d: Draft,
+  namespace: string,
+  preserveCounts: boolean,
+  removals: boolean,
+  form?: Proposal,
+): Promise<PlanResult> {
   const parsed = await parse(d, namespace);
   let job = jobSpec(parsed);
   const unresolved = await pinImages([job]);
-  let view = await (form ? planProposal(form, job, submissionOf(d)) : fetchPlan(job));
+  let view = await (form ? planProposal(form, job, submissionOf(d)) : fetchPlan(job, removals));
   const scaled = await scaledCounts(d, job, view);
   if (preserveCounts && scaled.size > 0) {
     job = { ...job, TaskGroups: job.TaskGroups!.map((g) => ({ ...g, Count: scaled.get(g.Name) ?? g.Count })) };
-    view = await fetchPlan(job);
+    view = await fetchPlan(job, removals);
   }
   const warnings = (parsed.Warnings ?? []).map((w) => `Line ${w.Line}: ${w.Message}`).concat(unresolved);
-  return { draftKey: contentKey(d), job, view, warnings, scaled };
+  return { draftKey: contentKey(d), job, view, warnings, scaled, removals };
 }
 
 /** Edits the job that ?job=web@default names, or a new job if the parameter is absent. */
@@ -146,11 +153,12 @@ export function JobEditor(p: {
       clearTimeout(timer);
     };
   }, [text]);
-  const updatePlan = async (target: Draft, counts: boolean) =>
-    setPlanned(await makePlan(target, namespace, counts, generated));
-  const plan = (counts = preserveCounts, target = draft) =>
+  const accepted = planned?.draftKey === text && planned.removals;
+  const updatePlan = async (target: Draft, counts: boolean, removals = accepted) =>
+    setPlanned(await makePlan(target, namespace, counts, removals, generated));
+  const plan = (counts = preserveCounts, target = draft, removals = accepted) =>
     withBusy(async () => {
-      await updatePlan(target, counts);
+      await updatePlan(target, counts, removals);
       setNotes([]);
     });
   useEffect(() => {
@@ -162,7 +170,10 @@ export function JobEditor(p: {
       const request = { Job: p.job, EnforceIndex: true, JobModifyIndex: p.view.JobModifyIndex, Submission: submission };
       const sent = generated
         ? runProposal(generated, p.job, submission)
-        : write<JobRegisterAnswer>(query("v1/jobs", { namespace: p.job.Namespace }), request);
+        : write<JobRegisterAnswer>(query("v1/jobs", { namespace: p.job.Namespace }), {
+            ...request,
+            ...allowing(p.removals),
+          });
       const res = await sent.catch(async (e) => {
         // Plan again against the current job.
         if (toApiError(e).code === "conflict") await updatePlan(draft, preserveCounts);
@@ -233,6 +244,11 @@ export function JobEditor(p: {
             </p>
           )}
           {error && <ErrorPanel error={error} />}
+          {error?.causeCode === "removes" && (
+            <button class="btn" disabled={busy} onClick={() => plan(preserveCounts, draft, true)}>
+              Plan with these removals
+            </button>
+          )}
           {conflict && (
             <EditConflict
               base={base}
