@@ -105,7 +105,8 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 		return nil, err
 	}
 	warnings = slices.Concat(warnings, described, apply.KeepPods(c.s.b.State.Snapshot(), job))
-	release, values, err := c.checkVersion(job, appliedJSON{Submission: req.Submission, Release: req.Release}, req.Allow)
+	given := appliedJSON{Submission: req.Submission, Release: req.Release}
+	release, values, err := c.checkVersion(job, given, req.Allow)
 	if err == nil {
 		err = c.putValues(values.writes)
 	}

@@ -56,7 +56,8 @@ func (c *call) versionOf(snap *state.Snapshot, job *state.Job, a appliedJSON, al
 
 	isBare := file == nil && a.Release == nil && snap.Job(job.Namespace, job.ID) == nil
 	v = &apply.Version{
-		Job: job, Record: origin.Record(snap, job, file, a.Release), Project: a.Project, Author: c.author(), Allow: allow,
+		Job: job, Record: origin.Record(snap, job, file, a.Release), Project: a.Project,
+		Author: c.author(), Allow: allow,
 		IsRecorded:  !isBare && snap.Level() >= feature.ReleaseRecords,
 		IsInherited: a.Release == nil || a.Release.Origin == "",
 	}

@@ -59,10 +59,11 @@ func (v *Version) refuseEdit(volume string) error {
 		}
 	}
 
-	return refusal(cause.FilesChanged, "if the services only read them, add :ro to the mounts, and each apply delivers "+
-		"them. If the image has the same code, remove the mount at "+strings.Join(targets, ", ")+", which hides that. "+
-		"To keep the volume's files, or after you have copied the changes with `drover cp`, add --keep-files "+
-		wording.ShellQuote(name)+" (after `--` in `drover stack follow`)",
+	hint := "if the services only read them, add :ro to the mounts and --prune, and each apply delivers them. If the " +
+		"image has the same code, remove the mount at " + strings.Join(targets, ", ") + ", which hides that. To keep " +
+		"the volume's files, or after you have copied the changes with `drover cp`, add --keep-files " +
+		wording.ShellQuote(name) + " (after `--` in `drover stack follow`)"
+	return refusal(cause.FilesChanged, hint,
 		"the files in %s have changed, and would not reach volume %q, which is filled only once", name, volume)
 }
 

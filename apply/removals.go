@@ -72,8 +72,8 @@ func (v *Version) checkRemovals(old, next project) (warnings []string, err error
 func (v *Version) removalHint(old project) string {
 	switch {
 	case v.Project != nil:
-		return "if that is intended, add --prune, which deletes no volume; if the job is another application, choose a " +
-			"name with --project-name"
+		return "if that is intended, add --prune, which deletes no volume; if the job is another application, choose " +
+			"a name with --project-name"
 	case old.release.Origin == state.FromManifests && v.Record.Origin == state.FromManifests:
 		return "if that is intended, apply the whole application with --stack NAME --prune, or add --prune to " +
 			"`drover job run`; in the API, set Allow.Removals"

@@ -106,7 +106,8 @@ func TestRemovals(t *testing.T) {
 		"port to route": {port, ingress(), ""},
 	} {
 		v, old, next := &Version{}, projectWith(c.old), projectWith(c.next)
-		if _, err := v.checkRemovals(old, next); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+		_, err := v.checkRemovals(old, next)
+		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 

@@ -62,7 +62,8 @@ func refusalCases() map[string]refusalCase {
 	}
 	password := writeShop("environment: {DB_PASSWORD: '${PW:-dev}'}")
 	workload := kubeWorkload("Deployment", "web") + kubeConfigMap("a")
-	service := "---\n{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [port: 80]}}\n"
+	service := "---\n{apiVersion: v1, kind: Service, metadata: {name: web}, " +
+		"spec: {selector: {app: web}, ports: [port: 80]}}\n"
 
 	return map[string]refusalCase{
 		"service": removal("the service db", writeShop("", "db: {}"), writeShop("")),
@@ -204,11 +205,11 @@ func checkJobAlone(h *storyCluster, seen *refusalWatcher, request []byte, check 
 		h.t.Fatal(err)
 	}
 
-	a := applied.Jobs[0]
-	job, _ := json.Marshal(a.Job) // it was decoded from JSON
+	index := applied.Jobs[0].JobModifyIndex
+	job, _ := json.Marshal(applied.Jobs[0].Job) // it was decoded from JSON
 	for path, body := range map[string]string{
 		"/v1/job/shop/plan": fmt.Sprintf(`{"Job": %s}`, job),
-		"/v1/jobs":          fmt.Sprintf(`{"Job": %s, "EnforceIndex": true, "JobModifyIndex": %d}`, job, a.JobModifyIndex),
+		"/v1/jobs":          fmt.Sprintf(`{"Job": %s, "EnforceIndex": true, "JobModifyIndex": %d}`, job, index),
 	} {
 		e := seen.put(path+"?namespace=default", []byte(body))
 		check(path, e.Cause, e.Message)
@@ -219,7 +220,11 @@ func checkJobAlone(h *storyCluster, seen *refusalWatcher, request []byte, check 
 		x := h.pipe("", command+" "+file+" --address "+seen.url, code, "--prune")
 		check(command, seen.take().Cause, x.all())
 	}
-	h.pipe("", "job plan --prune "+file, 1, "--prune")
+
+	x := h.runIn(h.t.Context(), "", "job", "plan", "--prune", file)
+	if !strings.Contains(x.all(), "To apply this plan") {
+		h.t.Errorf("job plan --prune: got %s", x.all())
+	}
 }
 
 // applyClone applies the directory clone like a commit of a followed stack. flags starts with --stack NAME.

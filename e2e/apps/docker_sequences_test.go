@@ -175,7 +175,7 @@ func (s *sequence) apply(r revision) {
 	})
 	both.Go(func() (err error) {
 		s.output, err = s.cluster.shell(s.t.Context(), dir, "drover apply -f compose.yml --wait --namespace "+s.name+
-			when(r.kind == "service", " --prune --yes")+when(r.pull, " --pull"))
+			" --prune --yes"+when(r.pull, " --pull"))
 		return err
 	})
 	must(s.t, both.Wait())

@@ -122,13 +122,13 @@ func (s *release) apply(st step, nextPrunes bool) bool {
 
 	accepted := s.input
 	if len(s.applied) == len(s.input) {
-		must(s.t, s.applyToDrover(accepted, when(st.Prune, "--prune --yes")))
+		s.applyWhole(st.Prune)
 	} else if s.refusesPartialInput() {
 		if nextPrunes {
 			return false
 		}
 		accepted = s.applied
-		must(s.t, s.applyToDrover(accepted, ""))
+		s.applyWhole(false)
 	}
 
 	s.applyToKubernetes(st.Prune)
@@ -141,6 +141,18 @@ func (s *release) apply(st step, nextPrunes bool) bool {
 		}
 	}
 	return true
+}
+
+// removal matches the refusal of an edit that takes a volume, a guard or an address from a workload.
+var removal = regexp.MustCompile(`would lose the (volume|secret|guard|last address)`)
+
+// applyWhole applies all objects to Drover. Unlike kubectl, it needs --prune for an edit that removes something.
+func (s *release) applyWhole(prune bool) {
+	err := s.applyToDrover(s.applied, when(prune, "--prune --yes"))
+	if err != nil && removal.MatchString(s.output) {
+		err = s.applyToDrover(s.applied, "--prune --yes")
+	}
+	must(s.t, err)
 }
 
 // applyToKubernetes also recreates a Job whose template has changed, as its user would have to.
@@ -184,6 +196,7 @@ func (s *release) refusesPartialInput() bool {
 		return named && s.input[id] == ""
 	})
 	explained := namesObject && regexp.MustCompile(`Include |; add it`).MatchString(refusal)
+	explained = explained || removal.MatchString(refusal)
 	if !explained && !strings.Contains(refusal, "selects no workload in the input; add the workload") {
 		s.t.Errorf("the refusal lacks the missing object or the remedy:\n%s", s.output)
 	}

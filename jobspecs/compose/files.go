@@ -42,7 +42,7 @@ type embeddedFile struct {
 	withKey  bool // its service mounts a private key
 
 	inMemory bool             // the kept files have secrets
-	kept     []state.Template // those of the stored job, with destinations relative to dest, if the checkout lacks the path
+	kept     []state.Template // see storedFiles; nil unless the checkout lacks the path
 }
 
 // embeddedFiles returns the project files that a service mounts.

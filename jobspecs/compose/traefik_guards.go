@@ -57,7 +57,8 @@ func (c *converter) withEnvironment(s types.ServiceConfig) types.ServiceConfig {
 		return s
 	}
 
-	unused := Input{Dir: c.in.Dir}.newVariables()                                    // so that its values appear in no note
+	// Separate variables keep its values out of the notes.
+	unused := Input{Dir: c.in.Dir}.newVariables()
 	if env, err := unused.serviceEnvironment(s, c.project.Environment); err == nil { // it need not be able to run
 		s.Environment = env
 	}
