@@ -15,7 +15,8 @@ func project(t *testing.T) (*Job, *inputs.Kept) {
 	const url = "mq://u:${secret.env.QUEUE}@mq"
 	group := func(name string, env map[string]string) state.TaskGroup {
 		block := state.Template{DestPath: "secrets/.env.env", EmbeddedTmpl: `"nomad/jobs/p/env-file/v-aaaaaaaaaa"`}
-		return state.TaskGroup{Name: name, Tasks: []state.Task{{Name: name, Env: env, Templates: []state.Template{block}}}}
+		task := state.Task{Name: name, Env: env, Templates: []state.Template{block}}
+		return state.TaskGroup{Name: name, Tasks: []state.Task{task}}
 	}
 	spec := &state.Job{ID: "p", TaskGroups: []state.TaskGroup{
 		group("web", map[string]string{"QUEUE": url, "TOKEN": ""}), group("worker", map[string]string{"BROKER": url}),

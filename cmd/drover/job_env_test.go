@@ -19,7 +19,8 @@ func (h *storyCluster) wantEnvFile(job, group, want string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	path := regexp.MustCompile(`nomad/jobs/\w+/env-file/v-\w+`).FindString(fmt.Sprint(j.Group(group).Tasks[0].Templates))
+	templates := fmt.Sprint(j.Group(group).Tasks[0].Templates)
+	path := regexp.MustCompile(`nomad/jobs/\w+/env-file/v-\w+`).FindString(templates)
 	v, _, err := h.api.Variable(h.t.Context(), path, nil, api.QueryOptions{})
 	if err != nil {
 		h.t.Fatal(err)
@@ -120,7 +121,7 @@ func TestEnvChangesSurviveApplies(t *testing.T) {
 		h.pipe("", "job env set shop NEW=1 --task web --detach", 0, "")
 		h.pipe("", apply+" --no-local", 0, "unchanged")
 		h.pipe("", "job env unset shop API_KEY --detach", 0, "no longer keeps API_KEY")
-		want := []string{"URL=db://u:rotated@db/live", "MODE=set", "LEVEL=debug", "QUEUE=mq://v:x@new", "NEW=1", "API_KEY"}
+		want := strings.Fields("URL=db://u:rotated@db/live MODE=set LEVEL=debug QUEUE=mq://v:x@new NEW=1 API_KEY")
 		h.wantEnv("shop", "web", want...)
 		h.wantEnv("shop", "db", "POSTGRES_PASSWORD=rotated", "NEW")
 
