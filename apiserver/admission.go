@@ -247,7 +247,7 @@ func checkKeepsData(snap *state.Snapshot, cmd state.Command) error {
 	}
 
 	for _, a := range storedJobs(snap, cmd) {
-		change.Job, change.Release = a.Job, a.Release
+		change.Job = a.Job
 		if err := apply.CheckKeepsData(snap, change); err != nil {
 			return err
 		}

@@ -17,9 +17,11 @@ func TestRequestWithoutManifestsRemovesPolicyOnlyWithJobFiles(t *testing.T) {
 		j := testJob("web", 1)
 		j.TaskGroups[0].Name = j.ID
 		j.TaskGroups[0].Networks = []state.Network{{Mode: "bridge", AllowFrom: allowFrom}}
+		task := &j.TaskGroups[0].Tasks[0]
+		task.ExpandEnv, task.Config["mount_task_dirs"] = new(false), false
 		return j
 	}
-	source := &state.Submission{Source: "# Converted from Deployment/web\njob \"web\" {}", Format: state.FormatHCL}
+	source := &state.Submission{Source: `job "web" {}`, Format: state.FormatHCL}
 
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
@@ -52,7 +54,7 @@ func TestMovedTagOfJob(t *testing.T) {
 		g.Tasks[0].Config["image"] = "app:1@sha256:" + strings.Repeat(digit, 64)
 		return c
 	}
-	source := &state.Submission{Source: "# Converted from Job/web\njob \"web\" {}"}
+	source := &state.Submission{Source: `job "web" {}`}
 
 	for name, tc := range map[string]struct {
 		described, isCheck, hasPod, refused bool

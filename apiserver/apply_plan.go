@@ -41,7 +41,7 @@ func isProject(snap *state.Snapshot, a state.AppliedJob) bool {
 	if a.Release != nil {
 		return a.Release.Origin == state.FromCompose
 	}
-	return origin.Record(snap, a.Job, a.Submission, nil).Origin == state.FromCompose
+	return origin.Record(snap, a.Job, nil).Origin == state.FromCompose
 }
 
 // schedule sets d.views, and judges the projects by them. The apply of other jobs does not wait for the scheduler.

@@ -34,7 +34,7 @@ func withRelease(snap *state.Snapshot, j *state.Job) jobchange.Version {
 // describePlan completes the plan for a job.
 func (c *call) describePlan(snap *state.Snapshot, plan *api.JobPlanResponse, planned state.AppliedJob) {
 	job := planned.Job
-	after := jobchange.Version{Job: job, Release: origin.Record(snap, job, planned.Submission, planned.Release)}
+	after := jobchange.Version{Job: job, Release: origin.Record(snap, job, planned.Release)}
 	for _, v := range snap.JobVersions(job.Namespace, job.ID) { // any of them may know the commit of an image
 		after.Release.Builds = append(after.Release.Builds, snap.Release(v).Builds...)
 	}

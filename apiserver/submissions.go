@@ -44,19 +44,13 @@ func readSubmission(c *call, snap *state.Snapshot) (*api.JobSubmission, error) {
 	return &api.JobSubmission{Version: version, Submission: *text}, nil
 }
 
-// versionOf returns a submitted job with its record, and adds to a Compose project what its checkout lacks. The
-// submission may be one that is too large to store.
+// versionOf returns a submitted job with its record, and adds to a Compose project what its checkout lacks.
 func (c *call) versionOf(snap *state.Snapshot, job *state.Job, a appliedJSON, allow api.Allow) (
 	v *apply.Version, warnings []string, err error,
 ) {
-	file := a.Submission
-	if file != nil && file.Source == "" {
-		file = nil
-	}
-
-	isBare := file == nil && a.Release == nil && snap.Job(job.Namespace, job.ID) == nil
+	isBare := a.Release == nil && job.Origin == nil && a.Submission == nil && snap.Job(job.Namespace, job.ID) == nil
 	v = &apply.Version{
-		Job: job, Record: origin.Record(snap, job, file, a.Release), Project: a.Project,
+		Job: job, Record: origin.Record(snap, job, a.Release), Project: a.Project,
 		Author: c.author(), Allow: allow,
 		IsRecorded:  !isBare && snap.Level() >= feature.ReleaseRecords,
 		IsInherited: a.Release == nil || a.Release.Origin == "",

@@ -18,8 +18,6 @@ type Change struct {
 	Job    *state.Job
 	Stops  []state.JobAt // the jobs that the same request stops
 	Scales bool          // only a count was set, and no file was submitted
-
-	Release *state.Release // nil if the version inherits its record
 }
 
 // CheckKeepsData returns why a change is refused, or nil.
@@ -67,16 +65,16 @@ type checker struct {
 	snap *state.Snapshot
 	old  *state.Job // nil for a new job
 
-	// Whether the Compose converter has chosen the settings of the changed job, and of the stored one.
+	// Whether the rules for Compose services hold for the changed job, and for the stored one.
 	isCompose, wasCompose bool
 }
 
 func newChecker(snap *state.Snapshot, change Change) checker {
 	c := checker{Change: change, snap: snap}
 	if old := snap.Job(c.Job.Namespace, c.Job.ID); old != nil && !old.Purge {
-		c.old, c.wasCompose = old, snap.Release(old).IsCompose()
+		c.old, c.wasCompose = old, origin.FollowsDocker(old)
 	}
-	c.isCompose = origin.Record(snap, c.Job, nil, c.Release).IsCompose()
+	c.isCompose = origin.FollowsDocker(c.Job)
 	return c
 }
 

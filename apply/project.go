@@ -5,6 +5,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 )
@@ -98,7 +99,8 @@ func (p project) checkName(old project) error {
 	isSame := old.release.Project.Same(p.release.Project)
 
 	// A job that was converted or applied without a record of its directory gets one now.
-	isUnknown := old.release.Project == state.Project{} && old.release.IsCompose()
+	isProject := old.release.Origin == state.FromCompose || origin.FollowsDocker(old.Job)
+	isUnknown := old.release.Project == state.Project{} && isProject
 	if isSame || isUnknown || !p.release.DefaultName {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/appview"
 	"github.com/drover-io/drover/images"
+	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status"
 )
@@ -42,7 +43,7 @@ func (r *Reader) View(a *Application, item appview.ApplicationListItem) *appview
 
 // shortName returns the name that users know a group by. The only group of a job file often has a generic one.
 func (r *Reader) shortName(j *state.Job, g *state.TaskGroup) string {
-	if len(j.TaskGroups) == 1 && !r.Snap.Release(j).IsCompose() {
+	if len(j.TaskGroups) == 1 && !origin.FollowsDocker(j) {
 		return j.ID
 	}
 	return g.Name

@@ -113,7 +113,7 @@ func Generate(req deploy.JobGenerateRequest, parse Parser) (*deploy.JobGenerateR
 		JobSettings: req.Settings, parse: parse, job: &spec, level: req.Level,
 		volumeName: req.VolumeName(), unpooled: req.Unpooled,
 	}
-	if err := e.selectTask(req.Submission); err != nil {
+	if err := e.selectTask(); err != nil {
 		return nil, err
 	}
 	kept := slices.Concat(e.keepBefore(req.Versions), e.keepMiddlewares(req.Versions), e.keepSnapshots(req.Versions))
@@ -176,11 +176,11 @@ func (e *editor) refuse(format string, args ...any) error {
 		e.job.ID, fmt.Sprintf(format, args...))
 }
 
-// selectTask finds the task that the settings name, or else the generated task or the job's only main task.
-func (e *editor) selectTask(source *state.Submission) error {
-	generated := source != nil && state.InferRelease(e.job, source, state.Release{}).Origin == state.FromDeploy
+// selectTask finds the task that the settings name, or else the one that has the job's name in a group of that name,
+// or else the job's only main task.
+func (e *editor) selectTask() error {
 	own := e.job.Group(e.job.ID)
-	if generated && e.Group+e.Task == "" && own != nil && own.Task(e.job.ID) != nil {
+	if e.Group+e.Task == "" && own != nil && own.Task(e.job.ID) != nil {
 		e.Group, e.Task = e.job.ID, e.job.ID
 	}
 

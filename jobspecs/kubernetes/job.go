@@ -26,7 +26,7 @@ func (c *converter) jobFile(w *workload) *hclgen.Body {
 	w.addHostPorts()
 
 	file := new(hclgen.Body)
-	file.Comment("Converted from " + w.String() + " by `drover convert`.") // see state.IsManifestFile
+	file.Comment("Converted from " + w.String() + " by `drover convert`.")
 
 	job := file.Block("job", w.name)
 	if w.namespace != defaultNamespace || c.in.Namespace != defaultNamespace {

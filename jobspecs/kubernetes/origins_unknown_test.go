@@ -72,14 +72,12 @@ func TestUndescribedApplyIsWarned(t *testing.T) {
 	}
 }
 
-func TestMaintainedJobFileIsNoConversion(t *testing.T) {
+func TestJobFileWithVariablesIsNoConversion(t *testing.T) {
 	r := mustConvert(t, string(docs("").app("web", "web")))
 	j, text := applyOf(t, r).Jobs[0], string(r.Jobs[0].HCL)
-	_, headless, _ := strings.Cut(text, "\n")
 
 	for i, source := range []state.Submission{
-		{Source: headless},
-		{Source: strings.Replace(text, "\njob ", "\nvariable \"a\" {}\njob ", 1)},
+		{Source: text, Variables: `a = "b"`},
 		{Source: text, VariableFlags: map[string]string{"a": "b"}},
 	} {
 		if origin.IsConversion(j, &source, j) {

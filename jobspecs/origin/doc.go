@@ -5,7 +5,7 @@
 // the stored jobs, and refuses it where the results would differ. For a job without an origin, it compares routes,
 // ports and policies instead. The leader calls it, or the CLI if the leader is too old.
 //
-// Record completes the state.Release of a request from its file and the stored job.
+// Record completes the state.Release of a request from the stored job.
 //
 // The functions do no I/O.
 package origin

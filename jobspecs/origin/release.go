@@ -7,34 +7,39 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Record returns the record of a job that is being submitted. file and given are from the request, and may be nil.
-func Record(snap *state.Snapshot, j *state.Job, file *state.Submission, given *state.Release) state.Release {
+// Record returns the record of a job that is being submitted. given is from the request, and may be nil. What it omits
+// is inherited from the stored job, and a new job without an origin is a job file.
+func Record(snap *state.Snapshot, j *state.Job, given *state.Release) state.Release {
 	var earlier state.Release
 	copied, stored := snap.CopiedVersion(j), snap.Job(j.Namespace, j.ID)
 	if copied != nil || (stored != nil && !stored.Purge) {
 		earlier = snap.Release(cmp.Or(copied, stored))
-		earlier.Commit, earlier.Dirty = "", false // the request may differ from that commit
 	}
 
-	inferred := state.InferRelease(j, file, earlier)
-	r := inferred
-	switch {
-	case given != nil && given.Origin != "":
+	// A project keeps its flags and inputs while it runs from a job file, because its next apply needs them.
+	r := earlier
+	given = cmp.Or(given, &state.Release{})
+	if given.Origin == state.FromCompose {
 		r = *given
-	case copied != nil: // an edit of a stored version has its origin
-		r = earlier
+		r.Overrides, r.Inputs, r.Variables = earlier.Overrides, earlier.Inputs, earlier.Variables // the leader's parts
 	}
 
-	// Only the leader writes the parts that name variables.
-	r.Overrides, r.Inputs, r.Variables = earlier.Overrides, nil, ""
-	if r.Origin == earlier.Origin {
-		r.Inputs, r.Variables = earlier.Inputs, earlier.Variables
+	r.Origin = cmp.Or(given.Origin, earlier.Origin, state.FromJobFile)
+	if given.Origin == "" && j.Origin != nil { // the request has Manifests
+		r.Origin = state.FromManifests
 	}
+	r.Extended = r.Extended && r.Origin == state.FromCompose
 
-	if given != nil {
-		r.Commit, r.Dirty, r.Builds = given.Commit, given.Dirty, given.Builds
-	}
-	r.Builds = slices.Concat(r.Builds, inferred.Builds)
+	r.Commit, r.Dirty = given.Commit, given.Dirty
+	r.Builds = slices.Concat(given.Builds, earlier.Builds)
 	r.Builds = r.BuildsOf(j)
 	return r
+}
+
+// FollowsDocker reports whether a job has a task with docker_defaults. The rules for Compose services hold for such a
+// job, whatever its origin.
+func FollowsDocker(j *state.Job) bool {
+	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+		return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return t.Config["docker_defaults"] == true })
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
@@ -16,30 +15,37 @@ func TestRecord(t *testing.T) {
 		return &state.Job{Namespace: "default", ID: "shop", Name: "shop", Type: state.JobTypeService,
 			TaskGroups: []state.TaskGroup{{Name: "g", Count: 1, Tasks: []state.Task{task}}}}
 	}
-	file := func(text string) *state.Submission { return &state.Submission{Source: text, Format: state.FormatHCL} }
 
 	commit := strings.Repeat("c", 40)
-	stored := state.Release{Origin: state.FromDeploy, Commit: commit, Builds: []state.Build{{Digest: digest[:19]}}}
+	stored := state.Release{
+		Origin: state.FromCompose, Commit: commit, Builds: []state.Build{{Digest: digest[:19]}}, Variables: "values",
+	}
 	snap := statetest.New(t).After(state.RegisterJob{Job: job(), Release: &stored})
-	copied := snap.Job("default", "shop")
+	manifest := job()
+	manifest.Origin = &state.Origin{}
 
 	for name, c := range map[string]struct {
 		job    *state.Job
-		file   *state.Submission
 		given  *state.Release
 		origin state.ReleaseOrigin
 		commit string
 	}{
-		"JSON":              {job(), nil, nil, state.FromDeploy, ""},
-		"edited copy":       {copied, file("job"), nil, state.FromDeploy, ""},
-		"generated file":    {job(), file(deploy.Header), nil, state.FromDeploy, ""},
-		"handwritten file":  {job(), file("job"), nil, state.FromJobFile, ""},
-		"file with commit":  {job(), file("job"), &state.Release{Commit: commit}, state.FromJobFile, commit},
-		"record and header": {job(), file(deploy.Header), &state.Release{Origin: state.FromCompose}, "compose", ""},
+		"no record":     {job(), nil, state.FromCompose, ""},
+		"edited copy":   {snap.Job("default", "shop"), nil, state.FromCompose, ""},
+		"only a commit": {job(), &state.Release{Commit: commit}, state.FromCompose, commit},
+		"job file":      {job(), &state.Release{Origin: state.FromJobFile}, state.FromJobFile, ""},
+		"project":       {job(), &state.Release{Origin: state.FromCompose, Variables: "x"}, state.FromCompose, ""},
+		"manifests":     {manifest, nil, state.FromManifests, ""},
 	} {
-		got := Record(snap, c.job, c.file, c.given)
-		if got.Origin != c.origin || got.Commit != c.commit || len(got.Builds) != 1 {
-			t.Errorf("%s: got %+v, want the origin %q, the commit %q and the build", name, got, c.origin, c.commit)
+		got := Record(snap, c.job, c.given)
+		if got.Origin != c.origin || got.Commit != c.commit || len(got.Builds) != 1 || got.Variables != "values" {
+			t.Errorf("%s: got %+v, want the origin %q, the commit %q and the rest kept", name, got, c.origin, c.commit)
 		}
+	}
+
+	other := job()
+	other.ID, other.TaskGroups[0].Tasks[0].Config["docker_defaults"] = "other", true
+	if got := Record(snap, other, nil); got.Origin != state.FromJobFile {
+		t.Errorf("a new job has the origin %q", got.Origin)
 	}
 }

@@ -9,13 +9,15 @@ import (
 	"github.com/drover-io/drover/state/cause"
 )
 
-// IsConversion reports whether a job appears to come from the converter. source and stored may be nil.
+// IsConversion reports whether a job is a pod's, so that the rules for manifests may apply to it. source and stored may
+// be nil.
 func IsConversion(j *state.Job, source *state.Submission, stored *state.Job) bool {
 	if len(j.TaskGroups) != 1 || j.TaskGroups[0].Name != j.ID {
 		return false
 	}
 	if source != nil {
-		return state.IsManifestFile(j, source)
+		hasVariables := source.Variables != "" || len(source.VariableFlags) > 0 // only a job file has them
+		return j.TaskGroups[0].IsFromKubernetes() && !hasVariables
 	}
 	return j.TaskGroups[0].Pod != nil || stored != nil && stored.Origin != nil
 }

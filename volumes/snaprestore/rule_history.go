@@ -135,7 +135,9 @@ func (h *history) addWrites(v *state.Job, group string, a *state.Alloc) {
 	}
 
 	// The conversion of a Compose file adds a multi-writer mode automatically, for replicas of one version.
-	statesMode := !h.snap.Release(v).IsCompose() && v.Group(group).Pod == nil
+	followsDocker := func(t state.Task) bool { return t.Config["docker_defaults"] == true }
+	g, isProject := v.Group(group), h.snap.Release(v).Origin == state.FromCompose
+	statesMode := !isProject && !slices.ContainsFunc(g.Tasks, followsDocker) && g.Pod == nil
 
 	n := h.snap.Node(a.NodeID)
 	pending := !a.HasStarted() && !a.TerminalClient() && n != nil && n.Status == state.NodeStatusReady

@@ -112,7 +112,7 @@ func (o *applyOptions) loadFiles(ctx context.Context, a *cli.App) (*jobFiles, er
 			files.invalid = append(files.invalid, invalid)
 			continue
 		}
-		files.add(jobFile{path, job, o.file.Submission, &state.Release{}, len(o.file.Diagnostics)})
+		files.add(jobFile{path, job, o.file.Submission, o.file.Release(), len(o.file.Diagnostics)})
 	}
 	return files, o.loadManifests(a, in, files)
 }

@@ -104,7 +104,8 @@ func (r *regionRollout) deploy(ctx, waitCtx context.Context, o *runOptions) erro
 	started := time.Now()
 	resp, err := r.client.RegisterJob(ctx, &api.JobRegisterRequest{
 		Job: r.job, EnforceIndex: true, JobModifyIndex: r.JobModifyIndex, Pin: r.pinMode,
-		PreserveCounts: o.preserve.counts, Submission: o.file.Submission, Allow: o.preserve.allow,
+		PreserveCounts: o.preserve.counts, Allow: o.preserve.allow,
+		Submission: o.file.Submission, Release: o.file.Release(),
 	}, o.monitor.Write(r.job.Namespace))
 	if err == nil {
 		resp.Pins = r.Pins

@@ -2,8 +2,10 @@ package job
 
 import (
 	"context"
+	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
@@ -31,4 +33,13 @@ func CurrentRelease(ctx context.Context, c *api.Client, namespace, id string) (s
 		return state.Release{}, err
 	}
 	return ReadRelease(ctx, c, view)
+}
+
+// Release returns the record of the most recently parsed file. A user may keep the first line that `drover deploy` has
+// written, and so leave the file's auto_revert to that command; see snaprestore.OrdersRevert.
+func (f *FileOptions) Release() *state.Release {
+	if f.Submission != nil && strings.HasPrefix(f.Submission.Source, deploy.Header) {
+		return &state.Release{Origin: state.FromDeploy}
+	}
+	return &state.Release{Origin: state.FromJobFile}
 }

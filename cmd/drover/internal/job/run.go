@@ -113,7 +113,8 @@ func runJob(ctx context.Context, a *cli.App, o *runOptions, path string) error {
 	started := time.Now()
 	req := &api.JobRegisterRequest{
 		Job: job, EnforceIndex: o.checkIndex.Value != nil, JobModifyIndex: o.checkIndex.Or(0),
-		PreserveCounts: o.preserve.counts, Submission: o.file.Submission, Allow: o.preserve.allow,
+		PreserveCounts: o.preserve.counts, Allow: o.preserve.allow,
+		Submission: o.file.Submission, Release: o.file.Release(),
 	}
 	resp, err := o.register(ctx, a, c, req)
 	if err != nil {
