@@ -26,7 +26,7 @@ func (o *overview) checkBefore(j *state.Job) {
 
 	o.add(state.Problem{
 		Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: j.SubmitTime, Why: wording.Sentence(why),
-		What:        fmt.Sprintf("the before_deploy command of version %d has not started", j.Version),
+		What:        fmt.Sprintf("the before_deploy command of %s has not started", o.nameOf(j, j.Version)),
 		Suggestions: []state.Suggested{{Text: "See what it waits for", Command: jobCommand("why", subject)}},
 	})
 }

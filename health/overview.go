@@ -343,19 +343,19 @@ func (o *overview) checkRollout(j *state.Job) {
 	switch o.deploymentCode(j) {
 	case state.JobDeploymentFailed:
 		p.Kind = state.ProblemRollout
-		p.What = fmt.Sprintf("deployment of version %d%s failed", j.Version, o.ofCommit(j, j.Version))
+		p.What = fmt.Sprintf("deployment of %s%s failed", o.nameOf(j, j.Version), o.ofCommit(j, j.Version))
 		p.Why = wording.Sentence(r.Description)
 		p.Cause = o.rolloutCause(j)
 		advise("Compare the versions", "job history --diff")
 		o.explainBefore(j, &p)
 	case state.JobIsPaused:
 		p.Kind = state.ProblemRollout
-		p.What = fmt.Sprintf("deployment of version %d is paused", j.Version)
+		p.What = fmt.Sprintf("deployment of %s is paused", o.nameOf(j, j.Version))
 		p.Why = "No allocations are replaced until the deployment is resumed."
 		advise("Resume the deployment", "deployment resume")
 	case state.JobAwaitsPromotion:
 		p.Kind = state.ProblemPromote
-		p.What = fmt.Sprintf("version %d is waiting for promotion", j.Version)
+		p.What = o.nameOf(j, j.Version) + " is waiting for promotion"
 		p.Why = "All canaries are healthy."
 		advise("Promote the deployment", "deployment promote")
 	default:

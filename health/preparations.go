@@ -19,7 +19,7 @@ func (o *overview) checkPreparations(j *state.Job) {
 
 	o.add(state.Problem{
 		Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: j.SubmitTime, NodeIDs: []string{row.NodeID},
-		What: fmt.Sprintf("version %d cannot start, so the old allocations keep running", row.JobVersion),
+		What: o.nameOf(j, row.JobVersion) + " cannot start, so the old allocations keep running",
 		Why:  wording.Sentence(status.DescribePreparation(o.snap, row)),
 		Suggestions: []state.Suggested{{
 			Text: "Fix the cause, or revert to an earlier version", Command: jobCommand("history --diff", j),

@@ -22,7 +22,7 @@ func (o *overview) checkSnapshots(j *state.Job) {
 		_, name := state.SplitVolumeKey(u.Volume)
 		o.add(state.Problem{
 			Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: u.FailingSince,
-			What: fmt.Sprintf("version %d waits for a snapshot of volume %q", j.Version, name),
+			What: fmt.Sprintf("%s waits for a snapshot of volume %q", o.nameOf(j, j.Version), name),
 			Why:  wording.Sentence(u.Error),
 			Suggestions: []state.Suggested{
 				{Text: "See the volume", Command: wording.Command("volume status", j.Namespace, name)},

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/internal/wording"
@@ -51,11 +50,20 @@ func (o *overview) warnOfSlowUpdate(j *state.Job, slow []*state.Alloc) {
 	a := slow[0]
 	p := state.Problem{
 		Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: a.CreateTime, Count: len(slow), AllocID: a.ID,
-		What: fmt.Sprintf("version %d is not ready yet", j.Version),
+		What: o.nameOf(j, j.Version) + " is not ready yet",
 	}
 	p.Why, p.Tail = o.diagnose(a, condNotReady)
 	p.Suggestions = suggestInspection(a)
 	o.warn(p)
+}
+
+// nameOf returns a phrase for a version of a job, with the number of its release if the job is in a stack.
+func (o *overview) nameOf(j *state.Job, version uint64) string {
+	var versions []state.StackVersion
+	if k := o.snap.Stack(j.Namespace, j.Stack); k != nil {
+		versions = k.Versions
+	}
+	return status.NameVersion(j.Stack, versions, state.StackJob{ID: j.ID, Version: version})
 }
 
 // warnOfRollback reports a job whose previous version has failed and was rolled back.
@@ -68,7 +76,7 @@ func (o *overview) warnOfRollback(j *state.Job) {
 
 	p := state.Problem{
 		Kind: state.ProblemRollout, Subject: status.JobSubject(j), Since: j.SubmitTime, Why: wording.Sentence(j.Reason),
-		What:        fmt.Sprintf("version %d%s failed and was rolled back", j.Version-1, o.ofCommit(j, j.Version-1)),
+		What:        o.nameOf(j, j.Version-1) + o.ofCommit(j, j.Version-1) + " failed and was rolled back",
 		Suggestions: []state.Suggested{{Text: "Compare the versions", Command: jobCommand("history --diff", j)}},
 	}
 	if failed := o.snap.JobVersion(j.Namespace, j.ID, j.Version-1); failed != nil && failed.Rollout.Failed() {

@@ -9,6 +9,9 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
+// yearShopCount is the count to which a user scales the stack's job. Its file declares 1.
+const yearShopCount = 2
+
 // yearStack is a stack that follows Git, and whose image follows a tag.
 type yearStack struct {
 	git      mockGit
@@ -34,6 +37,9 @@ func (y *simulatedYear) followStack() {
 	req := &api.StackFollowRequest{URL: shopRepository, Policy: "developer", StatusToken: new("status-token")}
 	y.must(y.leader().Root().FollowStack(y.t.Context(), "shop", req, api.WriteOptions{}))
 	y.c.WaitRunning(y.leader(), "shop", 1, time.Minute)
+
+	y.must(y.leader().API.ScaleJob(y.t.Context(), "shop", "main", yearShopCount, api.WriteOptions{}))
+	y.c.WaitRunning(y.leader(), "shop", yearShopCount, time.Minute)
 }
 
 // pushChanges moves the tag and changes the directory, except in every third week.
@@ -73,6 +79,9 @@ func (y *simulatedYear) checkDeployedOnce() {
 			continue
 		}
 		s.seen = v.Version + 1
+		if count := v.TaskGroups[0].Count; v.Version > 0 && count != yearShopCount {
+			y.must(nil, fmt.Errorf("Y8: version %d has reset the scaled count to %d", v.Version, count))
+		}
 
 		var change string
 		switch task := v.TaskGroups[0].Tasks[0]; {
@@ -80,7 +89,7 @@ func (y *simulatedYear) checkDeployedOnce() {
 			change, s.commits = "the files of week "+task.Env["VERSION"], s.commits+1
 		case v.SubmittedBy == "image-update":
 			change, s.digests = task.ImageDigest(), s.digests+1
-		default: // a user's revert
+		default: // a user's revert or scaling
 			continue
 		}
 		if s.deployed[change] {

@@ -90,6 +90,41 @@ func TestPrintedNumberIsThatOfTheStack(t *testing.T) {
 	})
 }
 
+func TestFailureInAStackHasTheNumbersOfItsReleases(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newReleaseCluster(t)
+		release := func(id, name string, exitCode int) string {
+			file := h.must("deploy", "app:1", "--name", id, "--env", "NAME="+name, "--print")
+			if exitCode != 0 {
+				file = strings.Replace(file, "config {", "config {\ncommand = \"exit\"\nargs = [\"1\"]", 1)
+			}
+			h.file(id+".hcl", file)
+			return h.pipe("", "apply --wait --stack shop -f $TMP", exitCode, "").all()
+		}
+
+		release("api", "first", 0)
+		release("api", "second", 0)
+		release("web", "good", 0)
+		out := release("web", "bad", 1) + h.must("health")
+		for _, want := range []string{
+			`Version 3 of stack "shop" failed`, `Registered version 4 of stack "shop"`,
+			`version 3 of stack "shop" failed and was rolled back`,
+		} {
+			if !strings.Contains(out, want) {
+				t.Errorf("the output lacks %s:\n%s", want, out)
+			}
+		}
+
+		// The job's own versions are 0, 1 and 2. A line may name them only as such.
+		own := regexp.MustCompile(`(?i)(job )?(\bv|version )[01]\b`)
+		for _, match := range own.FindAllStringSubmatch(out, -1) {
+			if match[1] == "" {
+				t.Errorf("%q is not the number of a release of the job:\n%s", match[0], out)
+			}
+		}
+	})
+}
+
 func TestRecordOutlivesAnOversizedFile(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newReleaseCluster(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
+	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/verdict"
 	"github.com/drover-io/drover/volumes/snaprestore"
 )
@@ -21,6 +22,24 @@ import (
 const autoRevertWait = 5 * time.Second
 
 func (m *versionMonitor) replacesOlderVersion() bool { return verdict.ReplacesOlderVersion(m.job) }
+
+// name returns a phrase for a version of the job, with the number of its release if the job is in a stack.
+func (m *versionMonitor) name(ctx context.Context, version uint64) string {
+	var versions []state.StackVersion
+	if m.job.Stack != "" {
+		stack, _, err := m.client.Stack(ctx, m.job.Stack, api.QueryOptions{Namespace: m.namespace})
+		if err != nil {
+			return fmt.Sprintf("job version %d", version)
+		}
+		versions = stack.Versions
+	}
+	return status.NameVersion(m.job.Stack, versions, state.StackJob{ID: m.id, Version: version})
+}
+
+// title is like name, for the start of a sentence.
+func (m *versionMonitor) title(ctx context.Context, version uint64) string {
+	return cli.UpperFirst(m.name(ctx, version))
+}
 
 // detachMessage returns a sentence that describes what continues after monitoring stops.
 func (m *versionMonitor) detachMessage() string {
@@ -53,9 +72,9 @@ func (m *versionMonitor) awaitingAutoRevert() bool {
 }
 
 // followRenewal switches to the next version if that differs only in the values of variables.
-func (m *versionMonitor) followRenewal() {
+func (m *versionMonitor) followRenewal(ctx context.Context) {
 	if m.job.Version == m.version+1 && m.job.Cause == cause.VariablesChanged {
-		_ = m.printf("Registered version %d: %s.\n", m.job.Version, m.job.Reason)
+		_ = m.printf("Registered %s: %s.\n", m.name(ctx, m.job.Version), m.job.Reason)
 		m.version = m.job.Version
 	}
 }
@@ -74,9 +93,14 @@ func (m *versionMonitor) detectAutoRevert(ctx context.Context) bool {
 		if d.JobVersion == m.version && d.Status == state.RolloutFailed {
 			m.printExplanation()
 			m.revertReason = d.StatusDescription
-			_ = m.printf("Version %d failed: %s\n", m.version, m.abbreviate(m.revertReason))
+			_ = m.printf("%s failed: %s\n", m.title(ctx, m.version), m.abbreviate(m.revertReason))
 			m.writeCrashOutput(ctx)
-			_ = m.printf("Registered version %d: %s.\n", m.job.Version, m.job.Reason)
+
+			reason := m.job.Reason
+			if m.renumbered && m.job.AutoReverted() { // the stored text has the job's own numbers
+				reason = "the job is rolled back"
+			}
+			_ = m.printf("Registered %s: %s.\n", m.name(ctx, m.job.Version), reason)
 			m.version = m.job.Version
 			return true
 		}
@@ -103,7 +127,8 @@ func (m *versionMonitor) finishFailedDeployment(ctx context.Context, v state.Ver
 	if m.revertReason == "" {
 		m.printExplanation()
 		reason := m.abbreviate(v.Reason)
-		if err := m.printf("Version %d failed after %.1f s: %s\n", m.version, m.elapsed(), reason); err != nil {
+		err := m.printf("%s failed after %.1f s: %s\n", m.title(ctx, m.version), m.elapsed(), reason)
+		if err != nil {
 			return err
 		}
 		failed := m.failedAllocs(v)
@@ -112,7 +137,7 @@ func (m *versionMonitor) finishFailedDeployment(ctx context.Context, v state.Ver
 			m.writeCrashOutput(ctx) // a crashed task may still be restarting
 		}
 	}
-	if err := m.printf("The job has %s. See: %s\n", m.describeHealthy(),
+	if err := m.printf("The job has %s. See: %s\n", m.describeHealthy(ctx),
 		m.commandLine("deployment status")); err != nil {
 		return err
 	}
@@ -122,11 +147,11 @@ func (m *versionMonitor) finishFailedDeployment(ctx context.Context, v state.Ver
 
 // describeHealthy returns a phrase such as "3 healthy allocations (3 of version 0)". The server does not count an
 // allocation as healthy until its resize has finished, but one that is ready still serves with its previous limits.
-func (m *versionMonitor) describeHealthy() string {
+func (m *versionMonitor) describeHealthy(ctx context.Context) string {
 	healthy, total := m.healthyByVersion()
 	var counts []string
 	for _, v := range slices.Sorted(maps.Keys(healthy)) {
-		counts = append(counts, fmt.Sprintf("%d of version %d", healthy[v], v))
+		counts = append(counts, fmt.Sprintf("%d of %s", healthy[v], m.name(ctx, v)))
 	}
 	unresized := 0
 	for _, x := range m.allocs {
@@ -163,9 +188,9 @@ func (m *versionMonitor) healthyByVersion() (healthy map[uint64]int, total int) 
 }
 
 // finishCanaries reports that the canaries are healthy and prints the command that promotes them.
-func (m *versionMonitor) finishCanaries() error {
-	return m.printf("The canaries of version %d are healthy after %.1f s. The previous version keeps running until "+
-		"you promote them:\n  %s\n", m.version, m.elapsed(), m.commandLine("job promote"))
+func (m *versionMonitor) finishCanaries(ctx context.Context) error {
+	return m.printf("The canaries of %s are healthy after %.1f s. The previous version keeps running until "+
+		"you promote them:\n  %s\n", m.name(ctx, m.version), m.elapsed(), m.commandLine("job promote"))
 }
 
 // followScaling reports whether the job's version differs from the monitored one only in its counts, so that it
@@ -188,7 +213,7 @@ func (m *versionMonitor) followScaling(ctx context.Context) bool {
 		return false
 	}
 
-	_ = m.printf("The job was scaled, and the deployment continues as version %d.\n", to.Version)
+	_ = m.printf("The job was scaled, and the deployment continues as %s.\n", m.name(ctx, to.Version))
 	m.version = to.Version
 	return true
 }

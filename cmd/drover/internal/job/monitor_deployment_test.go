@@ -36,7 +36,7 @@ func TestDescribeHealthyAfterRefusedResize(t *testing.T) {
 		{JobVersion: 1, NotReady: "it is restarting", Resizing: true},
 	}}}
 	want := "2 healthy allocations (1 of version 0, 1 with the previous limits)"
-	if got := m.describeHealthy(); got != want {
+	if got := m.describeHealthy(t.Context()); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -75,9 +75,9 @@ func (m *versionMonitor) printExplanation() {
 }
 
 // finishFailedFast reports the failure of a version that has no older one to return to.
-func (m *versionMonitor) finishFailedFast(reason string) error {
+func (m *versionMonitor) finishFailedFast(ctx context.Context, reason string) error {
 	m.printExplanation()
-	err := m.printf("Version %d failed after %.1f s: %s\nThe job was not stopped or rolled back. See: %s\n",
-		m.version, m.elapsed(), m.abbreviate(alloc.SimplifyCheckNames(reason)), m.command("status"))
+	err := m.printf("%s failed after %.1f s: %s\nThe job was not stopped or rolled back. See: %s\n",
+		m.title(ctx, m.version), m.elapsed(), m.abbreviate(alloc.SimplifyCheckNames(reason)), m.command("status"))
 	return errors.Join(err, cli.ExitCode(cli.ExitFailure))
 }

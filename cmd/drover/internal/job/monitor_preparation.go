@@ -25,8 +25,8 @@ func (m *versionMonitor) printPreparation() {
 
 // finishCannotStart reports a version that a node cannot prepare.
 func (m *versionMonitor) finishCannotStart(ctx context.Context) error {
-	err := m.printf("Version %d cannot start. The old allocations keep running while the node retries. See: %s\n",
-		m.version, m.command("status"))
+	err := m.printf("%s cannot start. The old allocations keep running while the node retries. See: %s\n",
+		m.title(ctx, m.version), m.command("status"))
 	m.readCondition(ctx)
 	m.printCondition()
 	return errors.Join(err, cli.ExitCode(cli.ExitFailure))

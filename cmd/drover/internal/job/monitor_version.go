@@ -54,14 +54,14 @@ func (m *versionMonitor) run(ctx context.Context) error {
 			return m.abort(ctx, err, m.detachMessage())
 		}
 		if m.createIndex = cmp.Or(m.createIndex, m.job.CreateIndex); m.createIndex != m.job.CreateIndex {
-			return m.finishSuperseded()
+			return m.finishSuperseded(ctx)
 		}
-		m.followRenewal()
+		m.followRenewal(ctx)
 		rollout := m.monitoredRollout(ctx)
 		m.printSnapshots(rollout)
 		m.printBefore(ctx, rollout)
 		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) && !m.followScaling(ctx) {
-			return m.finishSuperseded()
+			return m.finishSuperseded(ctx)
 		}
 		if err := m.loadVersions(ctx, allocs); err != nil {
 			return m.abort(ctx, err, m.detachMessage())
@@ -222,8 +222,8 @@ func (m *versionMonitor) reschedulesForever(failed []api.AllocListItem) bool {
 	})
 }
 
-func (m *versionMonitor) finishSuperseded() error {
-	change := fmt.Sprintf("replaced by version %d", m.job.Version)
+func (m *versionMonitor) finishSuperseded(ctx context.Context) error {
+	change := "replaced by " + m.name(ctx, m.job.Version)
 	if m.job.Stop {
 		change = "stopped"
 	}
@@ -257,9 +257,8 @@ func (m *versionMonitor) readCondition(ctx context.Context) {
 }
 
 func (m *versionMonitor) printCondition() {
-	// After a success, the summary would add only a number that does not select this version in the stack.
-	misleads := m.renumbered && m.final.Code == state.VerdictSucceeded
-	if m.condition.Summary != "" && !misleads {
+	// The summary has the job's own numbers, which would select other releases of its stack.
+	if m.condition.Summary != "" && !m.renumbered {
 		_ = m.printf("Condition: %s\n", cli.OneLine(m.condition.Summary))
 	}
 }
@@ -272,14 +271,14 @@ func (m *versionMonitor) printVerdict(ctx context.Context, v state.Verdict) erro
 		return m.finishFailedDeployment(ctx, v)
 	}
 	if v.Code == state.VerdictFailed && m.failsFast() && !m.replacesOlderVersion() {
-		return m.finishFailedFast(v.Reason)
+		return m.finishFailedFast(ctx, v.Reason)
 	}
 
 	switch v.Code {
 	case state.VerdictSucceeded:
 		return m.finishReady(v.Total)
 	case state.VerdictAwaitingPromotion:
-		return m.finishCanaries()
+		return m.finishCanaries(ctx)
 	case state.VerdictUnplaced:
 		return m.finishBlocked(ctx, v.Total, m.failedAllocs(v))
 	case state.VerdictNotReady:

@@ -278,7 +278,7 @@ func (m *versionMonitor) passPromotion(ctx context.Context) error {
 		if !m.firstReport("promotion") {
 			return nil
 		}
-		return errors.Join(m.finishCanaries(), m.printf("Waiting for the promotion.\n"))
+		return errors.Join(m.finishCanaries(ctx), m.printf("Waiting for the promotion.\n"))
 	}
 
 	all, _, err := m.client.JobDeployments(ctx, m.id, api.QueryOptions{Namespace: m.namespace})

@@ -75,8 +75,12 @@ prompts, unless --yes is set. Interrupting it does not stop the restore.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Reverted job %q to version %d; the new version is %d.\n", job.ID, to.Version,
-				resp.Version)
+
+			created := fmt.Sprintf("the new version is %d", resp.Version)
+			if IsRenumbered(resp) {
+				created = fmt.Sprintf("stack %q is now at version %d", resp.Stack, resp.StackVersion)
+			}
+			fmt.Fprintf(a.Out, "Reverted job %q to version %d; %s.\n", job.ID, to.Version, created)
 			for _, w := range resp.Warnings {
 				fmt.Fprintln(a.Err, "Warning:", w)
 			}

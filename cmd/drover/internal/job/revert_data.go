@@ -161,8 +161,10 @@ func (m *versionMonitor) printDataAdvice(ctx context.Context) {
 	failed := resp.Versions[i]
 	switch r := failed.Rollout; {
 	case i > 0 && resp.Versions[0].Rollout != nil && resp.Versions[0].Rollout.Unrestored:
-		_ = m.printf("The rollback has failed, and version %d stays, because %s.\n", failed.Version,
+		_ = m.printf("The rollback has failed, and %s stays, because %s.\n", m.name(ctx, failed.Version),
 			cli.OneLine(resp.Versions[0].Rollout.Description))
+	case r.Undone && m.renumbered: // the reason names the snapshots, but with the job's own numbers
+		_ = m.printf("Job version %d: %s.\n", resp.Versions[0].Version, cli.OneLine(resp.Versions[0].Reason))
 	case r.Undone:
 		_ = m.printf("Version %d: %s.\n", resp.Versions[0].Version, cli.OneLine(resp.Versions[0].Reason))
 	}
