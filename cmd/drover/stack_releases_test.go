@@ -90,22 +90,43 @@ func TestPrintedNumberIsThatOfTheStack(t *testing.T) {
 	})
 }
 
+// checkedJob takes the job's ID, the name of its release, and the exit code of its check.
+const checkedJob = `job %[1]q {
+  update {
+    auto_revert      = true
+    healthy_deadline = "1m"
+  }
+  group "main" {
+    task "main" {
+      driver = "docker"
+      config { image = "app:1" }
+      env { NAME = %[2]q }
+      service {
+        name = %[1]q
+        check {
+          type     = "script"
+          command  = "exit"
+          args     = ["%[3]d"]
+          interval = "5s"
+          timeout  = "1s"
+        }
+      }
+    }
+  }
+}`
+
 func TestFailureInAStackHasTheNumbersOfItsReleases(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newReleaseCluster(t)
 		release := func(id, name string, exitCode int) string {
-			file := h.must("deploy", "app:1", "--name", id, "--env", "NAME="+name, "--print")
-			if exitCode != 0 {
-				file = strings.Replace(file, "config {", "config {\ncommand = \"exit\"\nargs = [\"1\"]", 1)
-			}
-			h.file(id+".hcl", file)
+			h.file(id+".hcl", fmt.Sprintf(checkedJob, id, name, exitCode))
 			return h.pipe("", "apply --wait --stack shop -f $TMP", exitCode, "").all()
 		}
 
 		release("api", "first", 0)
 		release("api", "second", 0)
 		release("web", "good", 0)
-		out := release("web", "bad", 1) + h.must("health")
+		out := release("web", "bad", 1) + h.pipe("", "health", 0, "").all()
 		for _, want := range []string{
 			`Version 3 of stack "shop" failed`, `Registered version 4 of stack "shop"`,
 			`version 3 of stack "shop" failed and was rolled back`,
@@ -115,6 +136,7 @@ func TestFailureInAStackHasTheNumbersOfItsReleases(t *testing.T) {
 			}
 		}
 
+		t.Log(out)
 		// The job's own versions are 0, 1 and 2. A line may name them only as such.
 		own := regexp.MustCompile(`(?i)(job )?(\bv|version )[01]\b`)
 		for _, match := range own.FindAllStringSubmatch(out, -1) {
