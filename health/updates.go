@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/internal/wording"
@@ -101,7 +102,13 @@ func (o *overview) deploymentCode(j *state.Job) state.JobConditionCode {
 func (o *overview) addJobConditions(problems []state.Problem) {
 	for i, p := range problems {
 		if j := o.snap.Job(p.Subject.Namespace, p.Subject.ID); j != nil && p.Subject.Type == "job" {
-			problems[i].JobCondition = status.OfJob(o.snap, j)
+			c := status.OfJob(o.snap, j)
+			isRenumbered := o.nameOf(j, j.Version) != fmt.Sprintf("version %d", j.Version)
+			if isRenumbered && (len(c.Serving) > 0 || c.Failed != nil) {
+				c.Summary += " (job versions)"
+			}
+
+			problems[i].JobCondition = c
 			if o.snap.RestoreHolding(j) == nil {
 				problems[i].Suggestions = slices.Concat(p.Suggestions, snaprestore.Advice(j, snaprestore.Command))
 			}

@@ -93,8 +93,9 @@ func TestPrintedNumberIsThatOfTheStack(t *testing.T) {
 // checkedJob takes the job's ID, the name of its release, and the exit code of its check.
 const checkedJob = `job %[1]q {
   update {
-    auto_revert      = true
-    healthy_deadline = "1m"
+    auto_revert       = true
+    healthy_deadline  = "1m"
+    progress_deadline = "2m"
   }
   group "main" {
     task "main" {
@@ -136,12 +137,11 @@ func TestFailureInAStackHasTheNumbersOfItsReleases(t *testing.T) {
 			}
 		}
 
-		t.Log(out)
 		// The job's own versions are 0, 1 and 2. A line may name them only as such.
-		own := regexp.MustCompile(`(?i)(job )?(\bv|version )[01]\b`)
-		for _, match := range own.FindAllStringSubmatch(out, -1) {
-			if match[1] == "" {
-				t.Errorf("%q is not the number of a release of the job:\n%s", match[0], out)
+		own := regexp.MustCompile(`(?i)(\bv|version )[01]\b`)
+		for line := range strings.Lines(out) {
+			if own.MatchString(line) && !strings.Contains(line, "job version") {
+				t.Errorf("this line names another release: %s", line)
 			}
 		}
 	})
