@@ -76,8 +76,7 @@ func TestComposePrune(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
 		h.pipe("", "apply -f testdata/web.hcl", 0, "")
-		h.pipe(composeShop("web"), "apply -f - -p blog --stack shop", 0, "")
-		h.pipe(composeShop("web"), "apply -f - -p blog", 0, "unchanged")
+		h.must("apply", "--stack", "shop", "-f", h.file("blog.hcl", plainJob("blog")))
 		h.pipe(composeShop("web", "db"), "apply -f - --prune", 0, "")
 
 		renamed := composeShop("web", "database")
@@ -91,6 +90,10 @@ func TestComposePrune(t *testing.T) {
 		h.wantJobs("default/blog:0 default/shop:1 default/web:0")
 		h.pipe(renamed, "apply -f - --prune --yes --stack shop", 0, `Stopping job "blog"`)
 		h.wantJobs("default/shop:1 default/web:0")
+
+		// A project stays in the stack that it was applied with.
+		h.pipe(composeShop("web"), "apply -f - -p wiki --stack site", 0, "")
+		h.pipe(composeShop("web"), "apply -f - -p wiki", 0, "unchanged")
 	})
 }
 

@@ -50,7 +50,7 @@ func writeShop(keys string, services ...string) string {
 	return writeFile("compose.yml", text)
 }
 
-func refusalCases() map[string]refusalCase {
+func refusalCases(t *testing.T) map[string]refusalCase {
 	const (
 		route  = "labels: ['traefik.http.routers.web.rule=Host(`a.test`)'"
 		auth   = ", traefik.http.routers.web.middlewares=staff@file"
@@ -112,9 +112,8 @@ func refusalCases() map[string]refusalCase {
 			after:  writeFile("all.yaml", workload+kubeSecret("password: sesame2")),
 		},
 		"ciphertext": {
-			cause: cause.Ciphertext, want: "ciphertext", before: writeShop(""), notInGit: true,
-			after: writeShop("env_file: app.env") +
-				"echo 'A=ENC[AES256_GCM,data:YQ==,iv:YWFhYWFhYWFhYWFh,tag:YWFhYWFhYWFhYWFhYWFhYQ==,type:str]' >app.env",
+			cause: cause.Ciphertext, want: "ciphertext", before: writeShop(""),
+			after: writeShop("env_file: app.env") + writeFile("app.env", sopsSample(t, "one.env")),
 		},
 		"more memory": {
 			cause: cause.DoesNotFit, want: "would fit on no node", runs: true,
@@ -133,7 +132,7 @@ func refusalCases() map[string]refusalCase {
 
 func TestEveryClientGetsTheSameRefusal(t *testing.T) {
 	need.Program(t, "git")
-	for name, c := range refusalCases() {
+	for name, c := range refusalCases(t) {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				simulatesContainers := func(cfg *config.Config) { cfg.Drivers.Enabled = []string{"containerd"} }

@@ -70,6 +70,10 @@ var (
 // explain rewrites an error of the Compose library in the style of Drover's other file errors, with a position and a
 // suggested fix.
 func (in Input) explain(err error) error {
+	if sops.LacksKey(err) { // it names its file, and callers test for it
+		return err
+	}
+
 	text := strings.TrimSuffix(masked(withoutEnvLine(err).Error()), ": invalid compose project")
 	for _, f := range in.Files {
 		if at := tabbed.FindIndex(f.Text); at != nil && strings.HasPrefix(text, "failed to parse "+f.Name) {

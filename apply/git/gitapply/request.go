@@ -43,7 +43,7 @@ type Result struct {
 	Outcome      Outcome
 	StackVersion uint64     // if the outcome is Applied or Unchanged
 	Error        string     // if the outcome is Rejected
-	Cause        cause.Code // of that error, if the leader has given one
+	Cause        cause.Code // of that error, if it is a refusal
 	Warnings     []string
 	Output       string // the end of what apply printed
 }

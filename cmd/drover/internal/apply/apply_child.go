@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/jobspecs/jobcheck"
+	"github.com/drover-io/drover/jobspecs/sops"
 	"github.com/drover-io/drover/state/cause"
 )
 
@@ -33,6 +34,8 @@ func FromGit(ctx context.Context, a *cli.App, req gitapply.Request) (res gitappl
 		res.Outcome, res.Error = gitapply.Rejected, err.Error()
 		if e, fromAPI := errors.AsType[*api.Error](err); fromAPI {
 			res.Cause = e.Cause
+		} else if sops.LacksKey(err) { // such a run does not send what it cannot decrypt
+			res.Cause = cause.Ciphertext
 		}
 	}
 	return res
