@@ -294,3 +294,14 @@ func (w *refusalWatcher) put(path string, body []byte) api.Error {
 	w.ServeHTTP(httptest.NewRecorder(), r)
 	return w.take()
 }
+
+func TestDeployRemovesWhatItIsAskedTo(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t).ready()
+		h.inTemp("echo PW=sesame >.env\n" + writeShop("environment: {DB_PASSWORD: $PW}"))
+		h.pipe("", "apply -f $TMP --no-pin", 0, "")
+
+		h.pipe("", "deploy --name shop --detach --env DB_PASSWORD=dev", 1, "would lose the secret")
+		h.pipe("", "deploy --name shop --detach --remove-env DB_PASSWORD", 0, "")
+	})
+}
