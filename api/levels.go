@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -41,6 +42,13 @@ func AnswerLevel(response, request http.Header) *Error {
 // do is like send, but says so if the cluster is too old for this client or for the request.
 func (c *Client) do(ctx context.Context, x apiCall) (*http.Response, error) {
 	res, err := c.send(ctx, x)
+	if e, ok := errors.AsType[*Error](err); ok && e.Cause == cause.UnknownField {
+		if body := withoutRecord(x.body); body != nil {
+			x.body = body
+			res, err = c.send(ctx, x)
+		}
+	}
+
 	rt := c.routes[x.route]
 	switch {
 	case rt.Peer != "" || c.cfg.NodeID != "": // an agent's level is checked when it joins
@@ -57,6 +65,29 @@ func (c *Client) do(ctx context.Context, x apiCall) (*http.Response, error) {
 	}
 	c.levelChecked.Store(true)
 	return res, nil
+}
+
+// withoutRecord returns a submission for servers of the previous release, which store no Release and have none of the
+// refusals that Allow lifts. It returns nil for other requests.
+func withoutRecord(body any) any {
+	switch req := body.(type) {
+	case *JobRegisterRequest:
+		plain := *req
+		plain.Release, plain.Allow = nil, Allow{}
+		return &plain
+	case *JobPlanRequest:
+		plain := *req
+		plain.Allow = Allow{}
+		return &plain
+	case *ApplyRequest:
+		plain := *req
+		plain.Jobs, plain.Allow = slices.Clone(req.Jobs), Allow{}
+		for i := range plain.Jobs {
+			plain.Jobs[i].Release = nil
+		}
+		return &plain
+	}
+	return nil
 }
 
 // mayBeTooOld reports whether a response is from an agent that states no supported level.

@@ -3,13 +3,16 @@ package api
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/state/feature"
 )
 
@@ -94,5 +97,49 @@ func TestClientThatIsTooOld(t *testing.T) {
 		if (err != nil) != refused || (response.Get(HeaderLevel) == "") != (level == "") {
 			t.Errorf("level %q: got %v and the headers %v", level, err, response)
 		}
+	}
+}
+
+// strictAgent rejects the fields that the previous release lacks.
+type strictAgent struct{ accepted string }
+
+func (a *strictAgent) RoundTrip(r *http.Request) (*http.Response, error) {
+	w, body := httptest.NewRecorder(), []byte{}
+	if r.Body != nil {
+		body, _ = io.ReadAll(r.Body) // it is in memory
+	}
+
+	var answer any = struct{}{}
+	if regexp.MustCompile(`"(Release|Allow|Secrets)"`).Match(body) {
+		w.WriteHeader(http.StatusBadRequest)
+		answer = &Error{Code: CodeInvalid, Cause: cause.UnknownField, Message: "unknown field"}
+	} else if len(body) > 0 {
+		a.accepted = string(body)
+	}
+	err := json.NewEncoder(w).Encode(answer)
+	return w.Result(), err
+}
+
+func TestPreviousReleaseGetsJobsWithoutTheirRecord(t *testing.T) {
+	agent := &strictAgent{}
+	c, err := New(Config{HTTPClient: &http.Client{Transport: agent}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	job, release, allow := &state.Job{ID: "web"}, &state.Release{Origin: state.FromDeploy}, Allow{Removals: true}
+	_, err = c.RegisterJob(t.Context(), &JobRegisterRequest{Job: job, Release: release, Allow: allow}, WriteOptions{})
+	if err != nil || !strings.Contains(agent.accepted, "web") {
+		t.Errorf("got %v and %s", err, agent.accepted)
+	}
+
+	req := &ApplyRequest{Jobs: []ApplyJob{{Job: job, Release: release}}, Allow: allow}
+	if _, err := c.ApplyJobs(t.Context(), req, WriteOptions{}); err != nil || req.Jobs[0].Release == nil {
+		t.Errorf("got %v and %+v", err, req)
+	}
+
+	req.Secrets = []ApplySecret{{Path: "secrets/a"}}
+	if _, err := c.ApplyJobs(t.Context(), req, WriteOptions{}); err == nil {
+		t.Error("the jobs were applied without their Secrets")
 	}
 }

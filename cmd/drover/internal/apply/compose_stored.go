@@ -2,7 +2,6 @@ package apply
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os/exec"
@@ -15,7 +14,6 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/state"
-	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/state/feature"
 )
 
@@ -43,10 +41,7 @@ func (o *applyOptions) readProject(ctx context.Context, a *cli.App, found *input
 		return in, err
 	}
 	stored, _, err := c.ProjectInputs(ctx, name, api.QueryOptions{Namespace: selectedNamespace(a)})
-	if e, fromAPI := errors.AsType[*api.Error](err); fromAPI && e.Cause == cause.UnknownPath {
-		return in, errors.New("nothing was applied because the servers are too old to keep a project's secrets\n  " +
-			"Run `drover upgrade`, or use the CLI of their version")
-	} else if err != nil {
+	if err != nil {
 		return in, err
 	}
 
