@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/inputs"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
@@ -36,6 +37,16 @@ func (v *Version) checkRemovals(old, next project) (warnings []string, err error
 		return nil, refusal(cause.Middleware, "to keep the protection, "+opened[0].Remedy()+"; to drop it, first "+
 			"apply the project with Traefik, but without that setting, and add --prune",
 			"the routes on the entry point %s would lose Traefik's %s", opened[0].EntryPoint, opened[0])
+	}
+
+	// Nothing is kept of a project from before level 8, so an unset variable may be why a secret goes.
+	isUnrecorded := v.Project != nil && old.release.Project.Path == "" && !v.Allow.Secrets
+	if isUnrecorded && slices.ContainsFunc(v.Project.Inputs, func(in api.Input) bool { return in.Absent }) {
+		if lost := next.lostSecrets(old); len(lost) > 0 {
+			return nil, refusal(cause.InputMissing, "apply it once from a checkout that has its env files; to go "+
+				"without the secret, add --prune --update-secrets", "variables are not set, and job %q would lose the "+
+				"secret %s", old.ID, strings.Join(lost, ", "))
+		}
 	}
 
 	volumes := next.lostVolumes(old)

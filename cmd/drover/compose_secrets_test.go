@@ -199,6 +199,9 @@ func TestProjectWithoutARecordOfItsInputs(t *testing.T) {
 		h.file(".env", "DB_PASSWORD=sesame1")
 		h.storeAsLevel7(composeShop("web"))
 
+		h.removeFile(".env")
+		h.pipe("", apply+"--prune --yes", 1, "variables are not set")
+
 		h.file(".env", "DB_PASSWORD=dev")
 		h.pipe("", apply+h.secretFor("--policy", "developer"), 1, "outside Git than the project runs with: DB_PASSWORD")
 		h.pipe("", apply+"--dry-run", 0, "DB_PASSWORD changed")
