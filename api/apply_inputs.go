@@ -42,9 +42,10 @@ type Input struct {
 	Override *string `json:",omitempty"`
 }
 
-// The characters around the ID of a reference.
+// The parts of a reference, other than its ID.
 const (
 	ReferenceStart = "\ue004"
+	ReferenceWords = "\ue006" // follows the ID if a shell would not take the secret for one plain word
 	ReferenceEnd   = "\ue005"
 )
 

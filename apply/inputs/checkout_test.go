@@ -338,6 +338,31 @@ func TestIncludedProjects(t *testing.T) {
 	}
 }
 
+func TestKeptSecretIsNotSplit(t *testing.T) {
+	for command, isRefused := range map[string]bool{"run $TOKEN_FLAGS": true, "[run, $TOKEN_FLAGS]": false} {
+		cluster, project := &Kept{}, service("command: "+command)
+		newCheckout(t, "compose.yml", project, ".env", "TOKEN_FLAGS='--token sesame'").mustApply(cluster)
+
+		_, err := newCheckout(t, "compose.yml", project).apply(cluster)
+		if (err != nil) != isRefused || (isRefused && !strings.Contains(err.Error(), "as a list")) {
+			t.Errorf("%s: got %v", command, err)
+		}
+	}
+}
+
+func TestBuildGetsNoKeptSecret(t *testing.T) {
+	cluster, project := &Kept{}, service("build: {args: {NPM_TOKEN: $NPM_TOKEN}}")
+	owner := newCheckout(t, "compose.yml", project, ".env", "NPM_TOKEN=sesame")
+	owner.mustApply(cluster)
+
+	dir := t.TempDir()
+	files := []compose.Source{{Name: "compose.yml", Text: []byte("name: shop\n" + project)}}
+	r, err := compose.Convert(t.Context(), compose.Input{Files: files, Dir: dir, Apply: true, Kept: cluster.Masked()})
+	if err != nil || r.Builds[0].Kept != "NPM_TOKEN" {
+		t.Errorf("got %v and %+v", err, r)
+	}
+}
+
 func TestReferenceOfAnotherProjectIsNotResolved(t *testing.T) {
 	secret := []api.Input{{Items: map[string]string{"A": "sesame"}}}
 	own, other := &Kept{inputs: secret, key: []byte("own")}, &Kept{inputs: secret, key: []byte("other")}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -124,10 +125,15 @@ func (k *Kept) Masked() []api.Input {
 func (k *Kept) reference(value string) string {
 	mac := hmac.New(sha256.New, k.key)
 	mac.Write([]byte(value))
-	return fmt.Sprintf("%s%.12x%s", api.ReferenceStart, mac.Sum(nil), api.ReferenceEnd)
+
+	id := fmt.Sprintf("%.12x", mac.Sum(nil))
+	if strings.ContainsAny(value, " \t\r\n'\"`\\;&|<>()") {
+		id += api.ReferenceWords
+	}
+	return api.ReferenceStart + id + api.ReferenceEnd
 }
 
-var referencePattern = regexp.MustCompile(api.ReferenceStart + `[0-9a-f]{24}` + api.ReferenceEnd)
+var referencePattern = regexp.MustCompile(api.ReferenceStart + `[0-9a-f]{24}` + api.ReferenceWords + "?" + api.ReferenceEnd)
 
 // Resolve replaces the references in the items of a request with their secrets.
 func (k *Kept) Resolve(request *api.ProjectValues) error {

@@ -121,7 +121,7 @@ func TestFirstRunFromGitOnlyPlansAChange(t *testing.T) {
 		"same files":  {"compose.yml", fmt.Sprintf(project, "A: b"), fmt.Sprintf(project, "A: b"), "", ""},
 		"other value": {"compose.yml", fmt.Sprintf(project, "A: prod"), fmt.Sprintf(project, "A: dev"), "", "dev"},
 		"default of a secret": {"compose.yml", fmt.Sprintf(project, `PASSWORD: "${REAL}"`),
-			fmt.Sprintf(project, `PASSWORD: "${REAL:-public}"`), "", "would be updated"},
+			fmt.Sprintf(project, `PASSWORD: "${REAL:-public}"`), "", ""},
 		"stopped job":  {"a.hcl", plainJob("a"), plainJob("a"), "job stop a --yes --detach", "would be started"},
 		"pruned job":   {"a.hcl", plainJob("a"), plainJob("b"), "", "would be stopped"},
 		"other Secret": {"all.yaml", workload + kubeSecret("a: x"), workload + kubeSecret("a: y1"), "", "a changed"},

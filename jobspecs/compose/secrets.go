@@ -73,7 +73,7 @@ func (c *converter) storeService(name string) {
 	fromFiles := c.envFileValues(s)
 	c.storeEnvironment(&s)
 
-	s.Entrypoint, s.Command = c.variables.splitAgain(s.Entrypoint), c.variables.splitAgain(s.Command)
+	s.Entrypoint, s.Command = c.splitAgain(name+".entrypoint", s.Entrypoint), c.splitAgain(name+".command", s.Command)
 	c.project.Services[name] = s
 
 	commands := [][]string{s.Entrypoint, s.Command}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/api"
 )
 
 // variables tracks the variables that the Compose files use. Job files are stored and shared, so secret values are not
@@ -149,7 +151,8 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 
 // splitAgain corrects a command that was written as one string. Compose splits it after inserting the variables, so
 // the spaces, quotes and backslashes of a secret count.
-func (v *variables) splitAgain(words types.ShellCommand) types.ShellCommand {
+func (c *converter) splitAgain(at string, words types.ShellCommand) types.ShellCommand {
+	v := c.variables
 	if !slices.ContainsFunc(words, secretMarker.MatchString) {
 		return words
 	}
@@ -160,6 +163,11 @@ func (v *variables) splitAgain(words types.ShellCommand) types.ShellCommand {
 		if isElement || marked.DecodeMapstructure(text) != nil || !slices.Equal(marked, words) ||
 			plain.DecodeMapstructure(v.reveal(text)) != nil {
 			continue
+		}
+
+		if strings.Contains(v.reveal(text), api.ReferenceWords) {
+			c.refuse(at, "inserts a kept secret with spaces, quotes or similar, which would change how it is split",
+				"write the command as a list")
 		}
 
 		for i, word := range plain {
