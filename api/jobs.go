@@ -63,8 +63,8 @@ type JobRegisterRequest struct {
 	// that has been started.
 	Stopped bool `json:",omitempty"`
 
-	// Release records what the job was made of. Without it, the leader derives one from Submission and the stored job.
-	// An empty Origin is derived too. A cluster below level 8 stores no record.
+	// Release records what the job was made of. Without it, the job keeps its record, and a new one is a job file.
+	// So it is with an empty Origin. A cluster below level 8 stores no record.
 	Release *state.Release `json:",omitempty"`
 
 	Allow Allow `json:",omitzero"`

@@ -11,7 +11,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/appview"
-	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -159,26 +158,22 @@ func TestListsHideWhatNeedsReadJob(t *testing.T) {
 func TestApplicationOrigins(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		digest := "sha256:" + strings.Repeat("a", 64)
-		for header, want := range map[string]appview.ApplicationOrigin{
-			deploy.Header: appview.FromDeploy,
-			"# Converted from compose.yml by `drover apply`.\n":      appview.FromCompose,
-			"# Converted from compose.yml by `drover convert`.\n":    appview.FromJobFile,
-			"# Converted from Deployment/web by `drover convert`.\n": appview.FromKubernetes,
-			"": appview.FromJobFile,
+		for from, want := range map[state.ReleaseOrigin]appview.ApplicationOrigin{
+			state.FromDeploy: appview.FromDeploy, state.FromCompose: appview.FromCompose,
+			state.FromConverted: appview.FromJobFile, state.FromJobFile: appview.FromJobFile,
+			state.FromManifests: appview.FromKubernetes,
 		} {
 			j := testJob("web", 1)
 			j.TaskGroups[0].Tasks[0].Config = map[string]any{"image": "web:1@" + digest}
-			j.Meta = map[string]string{"header": header}
-			file := &state.Submission{Format: state.FormatHCL, Source: header + `job "web" {}`}
-			file.Source += fmt.Sprintf("\n// drover build: {\"Digest\":%q,\"Commit\":%q}\n", state.ShortDigest(digest),
-				strings.Repeat("c", 40))
-			h.must(state.RegisterJob{Job: j, Submission: file})
+			j.Meta = map[string]string{"origin": string(from)}
+			build := state.Build{Digest: state.ShortDigest(digest), Commit: strings.Repeat("c", 40)}
+			h.must(state.RegisterJob{Job: j, Release: &state.Release{Origin: from, Builds: []state.Build{build}}})
 
 			j = new(*j)
 			j.Priority++
-			h.must(state.RegisterJob{Job: j}) // a version without a file
+			h.must(state.RegisterJob{Job: j}) // a version without a record
 			if app := h.application("web"); app.Origin != want || app.Commit != "ccccccc" {
-				t.Errorf("%q: got %s at commit %q, want %s", header, app.Origin, app.Commit, want)
+				t.Errorf("%q: got %s at commit %q, want %s", from, app.Origin, app.Commit, want)
 			}
 
 			h.must(state.RegisterJob{Job: servedJob("web", "a.test")})

@@ -102,16 +102,17 @@ func TestComposeServiceKeepsNothingOfAPod(t *testing.T) {
 }
 
 func TestRevertRestoresAHandwrittenBatchJob(t *testing.T) {
-	for source, want := range map[string]int{"job {}": 1, "# Converted from Job/a by `drover convert`.": 0} {
+	for from, want := range map[state.ReleaseOrigin]int{state.FromJobFile: 1, state.FromManifests: 0} {
 		c := converted(t, "", "app:1", "a")
 		c.Job.Stop = true
 		c.Add(&state.VersionSubmission{
-			Namespace: c.Job.Namespace, JobID: c.Job.ID, Submission: state.Submission{Source: source},
+			Namespace: c.Job.Namespace, JobID: c.Job.ID, Submission: state.Submission{Source: "job {}"},
+			Release: &state.Release{Origin: from},
 		})
 
 		jobs, notes, err := SplitRevert(c.Snapshot(), c.Job.Namespace, []state.StackJob{{ID: c.Job.ID}}, true)
 		if err != nil || len(jobs) != want || len(notes) != 1-want {
-			t.Errorf("%s: got %v, %q and %v", source, jobs, notes, err)
+			t.Errorf("%s: got %v, %q and %v", from, jobs, notes, err)
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/state"
 )
 
@@ -72,8 +71,8 @@ func TestOldVersionReturnsOnlyToDataThatItCanRead(t *testing.T) {
 
 func TestAutoRevertOfAGeneratedFileIsNoOrder(t *testing.T) {
 	s := newDataStory(t, "volume=pg update=auto_revert")
-	source := &state.Submission{Source: deploy.Header, Format: state.FormatHCL}
-	s.w.must(state.RegisterJob{Job: s.version("image=hang"), Submission: source, Time: s.w.now})
+	release := &state.Release{Origin: state.FromDeploy}
+	s.w.must(state.RegisterJob{Job: s.version("image=hang"), Release: release, Time: s.w.now})
 	s.run("play 80s")
 	s.wantImages("v1 hang")
 }

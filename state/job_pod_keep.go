@@ -72,6 +72,11 @@ func (s *Snapshot) RevertSkips(version *Job) bool {
 	s.KeepPods(&spec)
 
 	source := s.Submission(version.Namespace, version.ID, version.Version)
-	isHandwritten := !spec.isKubernetesJob() && source != nil && !conversionHeading().MatchString(source.Source)
+	isConverted := source == nil || s.Release(version).Origin == FromManifests
+	if source != nil && s.Level() < feature.ReleaseRecords {
+		isConverted = conversionHeading().MatchString(source.Source)
+	}
+
+	isHandwritten := !spec.isKubernetesJob() && !isConverted
 	return len(spec.HookEvents()) > 0 || !isHandwritten && s.StartsKubernetesJob(&spec)
 }

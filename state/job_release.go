@@ -81,9 +81,6 @@ func (p Project) Same(other Project) bool {
 // InGit reports whether the directory is known to be in a repository.
 func (p Project) InGit() bool { return p.Root != "" || p.Remote != "" }
 
-// IsCompose reports whether the Compose converter has chosen the job's settings.
-func (r Release) IsCompose() bool { return r.Origin == FromCompose || r.Origin == FromConverted }
-
 // Revision returns "3f2a1c9", "3f2a1c9-dirty", or "" if there is no commit.
 func (r Release) Revision() string { return revision(r.Commit, r.Dirty) }
 
@@ -147,7 +144,11 @@ func (s *Snapshot) Release(j *Job) Release {
 	if owner := s.Job(j.Namespace, cmp.Or(j.ScheduleOf, j.ParentID)); owner != nil {
 		return s.Release(owner)
 	}
-	return InferRelease(j, s.fileBefore(j), Release{})
+
+	if s.Level() < feature.ReleaseRecords {
+		return InferRelease(j, s.fileBefore(j))
+	}
+	return Release{Origin: FromJobFile}
 }
 
 // ReleaseChangedSince reports whether the record of a job's current version was written after a Raft index. That can

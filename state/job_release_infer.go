@@ -11,8 +11,7 @@ import (
 )
 
 // This file is the only code that derives a Release from a job's file or settings. That is needed for the versions that
-// were stored below level 8, and for requests without a record. The rise to level 8 stores its results, so they cannot
-// change.
+// were stored below level 8. The rise to level 8 stores its results, so they cannot change.
 
 // The comments of a job file that hold its record below level 8.
 const (
@@ -25,19 +24,11 @@ var manifestHeader = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^# Converted from [A-Z][A-Za-z]+/.*\n(#.*\n|\n)*job "`)
 })
 
-// InferRelease returns the record of a job that was submitted without one. file may be nil. earlier is the record of
-// the version that the job replaces, or empty. It supplies what the file does not tell.
-func InferRelease(j *Job, file *Submission, earlier Release) Release {
-	r := earlier
+// InferRelease returns the record of a version that was stored below level 8. file may be nil.
+func InferRelease(j *Job, file *Submission) Release {
 	hasHeader := file != nil && file.Format != FormatJSON
-	other := Release{Origin: inferOrigin(j, file, hasHeader), Builds: r.Builds}
-
-	// Settings alone tell only whether the Compose converter has written them.
-	isKnown := hasHeader || r.Origin == "" || r.IsCompose() != other.IsCompose()
-	if isKnown && other.Origin != r.Origin {
-		r = other
-	}
-	r.Extended = r.IsCompose() && hasExtendedSettings(j)
+	r := Release{Origin: inferOrigin(j, file, hasHeader)}
+	r.Extended = (r.Origin == FromCompose || r.Origin == FromConverted) && hasExtendedSettings(j)
 
 	if hasHeader {
 		r.readComments(file.Source)
@@ -57,7 +48,7 @@ func inferOrigin(j *Job, file *Submission, hasHeader bool) ReleaseOrigin {
 		return slices.ContainsFunc(g.Tasks, func(t Task) bool { return t.Config["docker_defaults"] == true })
 	}
 	switch {
-	case j.Origin != nil, hasHeader && IsManifestFile(j, file):
+	case j.Origin != nil, hasHeader && isManifestFile(j, file):
 		return FromManifests
 	case strings.HasSuffix(header, " by `drover apply`."), strings.Contains(text, "\n"+projectComment):
 		return FromCompose
@@ -69,8 +60,8 @@ func inferOrigin(j *Job, file *Submission, hasHeader bool) ReleaseOrigin {
 	return FromJobFile
 }
 
-// IsManifestFile reports whether a job's file is a Kubernetes workload as the converter writes it.
-func IsManifestFile(j *Job, file *Submission) bool {
+// isManifestFile reports whether a job's file is a Kubernetes workload as the converter writes it.
+func isManifestFile(j *Job, file *Submission) bool {
 	isWorkload := len(j.TaskGroups) == 1 && j.TaskGroups[0].Name == j.ID
 	return isWorkload && file.Variables == "" && len(file.VariableFlags) == 0 &&
 		manifestHeader().MatchString(file.Source)
@@ -97,18 +88,16 @@ func hasExtendedSettings(j *Job) bool {
 
 func (r *Release) readComments(text string) {
 	isSeparator := func(c rune) bool { return c == ' ' || c == '\r' || c == '\n' }
-	var builds []Build
 	for line := range strings.Lines(text) {
 		if rest, found := strings.CutPrefix(line, buildComment); found {
 			var b Build
 			if err := json.Unmarshal([]byte(rest), &b); err == nil { // users can edit the file
-				builds = append(builds, b)
+				r.Builds = append(r.Builds, b)
 			}
 		} else if rest, found := strings.CutPrefix(line, notesComment); found {
 			r.Notes = strings.FieldsFunc(rest, isSeparator)
 		}
 	}
-	r.Builds = slices.Concat(builds, r.Builds)
 }
 
 // fileBefore returns the HCL file of a version or else of the newest one before it, or nil. A version that a client has
@@ -125,12 +114,14 @@ func (s *Snapshot) fileBefore(j *Job) *Submission {
 	return nil
 }
 
-// adoptReleases stores a record for each version whose file, or an earlier one, is stored. It also gives each stack a
-// version for the jobs that have changed since its last one.
+// adoptReleases stores a record for each version that needs one. It also gives each stack a version for the jobs that
+// have changed since its last one.
 func (t *tx) adoptReleases() {
 	for _, v := range slices.Collect(versionRows(t.next).all()) {
-		if file := t.next.fileBefore(v); file != nil {
-			t.storeRelease(v, InferRelease(v, file, Release{}))
+		file := t.next.fileBefore(v)
+		r, hasOwner := InferRelease(v, file), v.ScheduleOf != "" || v.ParentID != ""
+		if file != nil || (r.Origin != FromJobFile && !hasOwner) {
+			t.storeRelease(v, r)
 		}
 	}
 

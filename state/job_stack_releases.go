@@ -99,7 +99,7 @@ func (t *tx) recordChangedJobs(old *Stack, changed []newJobVersion) {
 		}
 
 		next.Derived = next.Derived && v.derived
-		next.Reason = cmp.Or(next.Reason, describeChange(j))
+		next.Reason = cmp.Or(next.Reason, describeChange(j, len(next.Jobs) > 1))
 		next.Commit = t.next.commitOf(old, j)
 	}
 	if next.Reason == "" { // an apply has recorded them
@@ -112,8 +112,10 @@ func (t *tx) recordChangedJobs(old *Stack, changed []newJobVersion) {
 }
 
 // describeChange returns the reason of a stack version for a changed job. It is stored, so its wording must not change.
-func describeChange(j *Job) string {
+func describeChange(j *Job, hasOtherJobs bool) string {
 	switch {
+	case hasOtherJobs && j.AutoReverted(): // its reason has the job's own numbers
+		return fmt.Sprintf("job %q failed and was rolled back", j.ID)
 	case j.Reason != "" && j.ID == j.Stack:
 		return j.Reason
 	case j.Reason != "":

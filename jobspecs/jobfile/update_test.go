@@ -126,10 +126,10 @@ func TestRetryKeepsTheSnapshot(t *testing.T) {
 }
 
 func TestGeneratedJobIsRecognizedWithoutItsFile(t *testing.T) {
-	if got := state.InferRelease(shop(t).Job, nil, state.Release{}).Origin; got != state.FromDeploy {
+	if got := state.InferRelease(shop(t).Job, nil).Origin; got != state.FromDeploy {
 		t.Errorf("the skeleton has the origin %q", got)
 	}
-	if got := state.InferRelease(written(t, handwritten).Job, nil, state.Release{}).Origin; got != state.FromJobFile {
+	if got := state.InferRelease(written(t, handwritten).Job, nil).Origin; got != state.FromJobFile {
 		t.Errorf("a user's job has the origin %q", got)
 	}
 }

@@ -155,7 +155,9 @@ func TestOrdersRevert(t *testing.T) {
 	}
 	first := source(0, state.FormatHCL, deploy.Header)
 
-	st.Check(t, st.All(failedUpdate, generated), orders, st.Cases[bool]{
+	level7 := func(c *st.Cluster) { c.Level = 7 } // it has no records
+
+	st.Check(t, st.All(failedUpdate, generated, level7), orders, st.Cases[bool]{
 		true: {
 			"the header was removed":  st.All(first, source(1, state.FormatHCL, "job")),
 			"another job without one": group(func(g *state.TaskGroup) { g.RestartPolicy.Attempts = 2 }),

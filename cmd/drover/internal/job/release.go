@@ -19,11 +19,11 @@ func ReadRelease(ctx context.Context, c *api.Client, j *api.JobView) (state.Rele
 	// The servers are below level 8.
 	text, _, err := c.JobSubmission(ctx, j.ID, j.Version, api.QueryOptions{Namespace: j.Namespace})
 	if cli.IsNotFound(err) {
-		return state.InferRelease(j.Job, nil, state.Release{}), nil
+		return state.InferRelease(j.Job, nil), nil
 	} else if err != nil {
 		return state.Release{}, err
 	}
-	return state.InferRelease(j.Job, &text.Submission, state.Release{}), nil
+	return state.InferRelease(j.Job, &text.Submission), nil
 }
 
 // CurrentRelease returns the record of a job's current version.
