@@ -52,7 +52,7 @@ func (g *groupDiff) delayUpdate(d *jobDiff, isStuck bool) {
 	isOther := func(a *state.Alloc) bool { return !d.sameTasks(a, older.job) }
 	mayHeal := older != nil && !g.anyLive(isOther) && !d.stopsOtherVersion(older)
 	for i := range g.requests {
-		if r := &g.requests[i]; mayHeal && isStuck && r.mayFallBack {
+		if r := &g.requests[i]; mayHeal && isStuck && r.standIn == older {
 			r.spec, r.event = older, state.RescheduleEvent{}
 		}
 	}

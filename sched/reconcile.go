@@ -225,9 +225,10 @@ func (p *pass) placeRest(out *outcome, g *groupOutcome) bool {
 	return p.preempt(out, g) && p.placeFallbacks(out, g) && p.replace(out, g)
 }
 
-// leadingBatch returns the prefix of the sorted requests that belongs to a batch.
+// leadingBatch returns the prefix of the sorted requests that belongs to a batch, and has one version.
 func (g *groupDiff) leadingBatch(reqs []request, batch int) []request {
-	if n := slices.IndexFunc(reqs, func(r request) bool { return g.batchOf(&r) != batch }); n >= 0 {
+	differs := func(r request) bool { return g.batchOf(&r) != batch || r.spec.job.Version != reqs[0].spec.job.Version }
+	if n := slices.IndexFunc(reqs, differs); n >= 0 {
 		return reqs[:n]
 	}
 	return reqs

@@ -98,9 +98,9 @@ type request struct {
 	index       int
 	spec        *groupSpec
 	canary      bool
-	first       bool // the slot has never had an allocation
-	stranded    bool // see isStranded
-	mayFallBack bool // its slot gets the fallback if it fits nowhere
+	first       bool       // the slot has never had an allocation
+	stranded    bool       // see isStranded
+	standIn     *groupSpec // the version that its slot gets if it fits nowhere; may be nil
 	kind        requestKind
 	stop        *state.Alloc // stopped in the same step; may be nil
 	alongside   *state.Alloc // runs until the new allocation is healthy; may be nil

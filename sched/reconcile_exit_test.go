@@ -49,6 +49,41 @@ func TestInterruptedWorkSatisfiesNoDependency(t *testing.T) {
 	}
 }
 
+func TestSlotThatMadeWayIsHealedWithItsVersion(t *testing.T) {
+	d, g, a := exitingGroup(t)
+	a.DesiredStatus, a.DesiredTime = state.DesiredStop, d.job.SubmitTime-1
+	d.preparations = []*state.Preparation{{Replaces: a.ID}}
+	d.preparations[0].Status.Ready = true
+
+	if g.incumbentSpec(d, &slot{stopped: &a}) == nil {
+		t.Error("an allocation that stopped for an earlier update does not count as serving")
+	}
+}
+
+// A slot that must keep a newer version would otherwise get the version of the request before it.
+func TestOlderVersionsArePlacedSeparately(t *testing.T) {
+	d, diff, _ := exitingGroup(t)
+	var reqs []request
+	for i := range 2 {
+		v := new(*d.job)
+		v.Version += uint64(1 + i)
+		reqs = append(reqs, request{index: i, spec: versionSpec(d.snap, d.job, v, diff.spec.group.Name)})
+	}
+
+	if batch := diff.leadingBatch(reqs, diff.batchOf(&reqs[0])); len(batch) != 1 {
+		t.Errorf("the first batch has %d requests", len(batch))
+	}
+
+	f := &fleet{}
+	layout := newJobLayout(f, nil)
+	g := groupOutcome{groupDiff: diff, search: newCapacity(f, d.now).newSearch(diff.spec, layout, "")}
+	for _, r := range reqs {
+		if got := g.searchFor(r.spec).spec; got != r.spec {
+			t.Errorf("version %d is placed with the needs of version %d", r.spec.job.Version, got.job.Version)
+		}
+	}
+}
+
 func TestOnlyServingSlotIsHealedWithItsVersion(t *testing.T) {
 	for name, change := range map[string]func(*state.Job, *groupDiff, *state.Alloc){
 		"serving":     func(*state.Job, *groupDiff, *state.Alloc) {},

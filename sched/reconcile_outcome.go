@@ -18,13 +18,13 @@ type outcome struct {
 // groupOutcome is the result of a pass for one group.
 type groupOutcome struct {
 	*groupDiff
-	search      *search
-	olderSearch *search // see searchFor
-	placed      []placement
-	updated     int            // number of resizes in place
-	displaced   bool           // an allocation of a retained group stops to make room for this one
-	spare       []*state.Alloc // beyond the count, but kept by gateSuccessor
-	renamed     []displaceable // see renamedAllocs
+	search    *search
+	older     []*search // one for each version, see searchFor
+	placed    []placement
+	updated   int            // number of resizes in place
+	displaced bool           // an allocation of a retained group stops to make room for this one
+	spare     []*state.Alloc // beyond the count, but kept by gateSuccessor
+	renamed   []displaceable // see renamedAllocs
 }
 
 // requeueEntry returns when to evaluate the job again. changed is set if the job needs more than the current plan.
@@ -79,7 +79,7 @@ func (o *outcome) blockedGroups() (out []blockedGroup) {
 // awaitsCapacityFor reports whether capacity for a version would end a wait. Some may start either version.
 func (g *groupDiff) awaitsCapacityFor(spec *groupSpec) bool {
 	for w := range g.waits.with(retryOnCapacity) {
-		if w.spec == spec || w.mayFallBack || g.waking {
+		if w.spec == spec || w.standIn != nil || g.waking {
 			return true
 		}
 	}
@@ -112,10 +112,13 @@ func (o *outcome) converges() bool {
 		return false
 	}
 
-	replaces := func(p placement) bool { return p.stop != nil || p.alongside != nil }
+	// An allocation of an older version is outdated from its start.
+	leavesWork := func(p placement) bool {
+		return p.stop != nil || p.alongside != nil || p.spec.job.Version != d.job.Version
+	}
 	return !slices.ContainsFunc(o.groups, func(g groupOutcome) bool {
 		mayStartMore := g.waking || (g.batchLimit.free > 0 && g.batchLimit.queued > 0)
-		return mayStartMore || g.updated > 0 || len(g.stored) > 0 || slices.ContainsFunc(g.placed, replaces)
+		return mayStartMore || g.updated > 0 || len(g.stored) > 0 || slices.ContainsFunc(g.placed, leavesWork)
 	})
 }
 

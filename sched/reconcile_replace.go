@@ -44,13 +44,13 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 	return true
 }
 
-// placeFallbacks heals the empty slots whose new version fits nowhere with the fallback. It reports whether they fit
+// placeFallbacks heals the empty slots whose new version fits nowhere with an older one. It reports whether they fit
 // into the plan. A dry run shows why the new version does not fit instead.
 func (p *pass) placeFallbacks(out *outcome, g *groupOutcome) bool {
 	for i := 0; i < len(g.unplaced()) && !p.builder.unlimited; i++ {
 		r := g.unplaced()[i].request
-		r.spec, r.event = g.olderSpec(), state.RescheduleEvent{}
-		if !r.mayFallBack || r.stopping != nil || g.excludedBy(out.diff, &r) != nil {
+		r.spec, r.event = r.standIn, state.RescheduleEvent{}
+		if r.spec == nil || r.stopping != nil || g.excludedBy(out.diff, &r) != nil {
 			continue
 		}
 
@@ -220,11 +220,13 @@ func (g *groupOutcome) searchFor(spec *groupSpec) *search {
 	if spec == g.spec {
 		return g.search
 	}
-	if g.olderSearch == nil {
-		g.olderSearch = g.search.newSearch(spec, g.search.layout, g.search.algorithm)
-		g.olderSearch.prepared = g.stored
+
+	i := slices.IndexFunc(g.older, func(s *search) bool { return s.spec.job.Version == spec.job.Version })
+	if i < 0 {
+		i, g.older = len(g.older), append(g.older, g.search.newSearch(spec, g.search.layout, g.search.algorithm))
+		g.older[i].prepared = g.stored
 	}
-	return g.olderSearch
+	return g.older[i]
 }
 
 // resizable reports whether an allocation can stay on its node and change to a version by being resized.

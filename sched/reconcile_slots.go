@@ -299,7 +299,9 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		index: s.index, spec: to, first: first, stranded: s.stranded, stopping: s.stopping,
 		alongside: cmp.Or(s.awaited, s.returning),
 	}
-	r.mayFallBack = to == g.spec && !first && g.mayRunOlder(d, s)
+	if to == g.spec && !first {
+		r.standIn = g.standInSpec(d, s)
+	}
 	g.addRequest(d, r, s.terminal)
 }
 

@@ -186,6 +186,25 @@ func (g *groupDiff) mayRunOlder(d *jobDiff, s *slot) bool {
 	return isAllowed && s.onlySpec == nil && g.mayStart(d, s, g.olderSpec())
 }
 
+// standInSpec returns the version that an empty slot gets if the desired one fits nowhere, or nil.
+func (g *groupDiff) standInSpec(d *jobDiff, s *slot) *groupSpec {
+	switch {
+	case g.mayRunOlder(d, s):
+		return g.olderSpec()
+
+	// The fallback must not start on the data of the version that has made way for an update, so that one returns.
+	case g.hasNewVersion() && s.onlySpec == nil && d.madeWay(s.incumbent()) && !d.runsVersion(s.incumbent(), d.job):
+		return g.incumbentSpec(d, s)
+	}
+	return nil
+}
+
+// madeWay reports whether an allocation, which may be nil, was stopped for a prepared successor that is not placed.
+func (d *jobDiff) madeWay(a *state.Alloc) bool {
+	succeeds := func(row *state.Preparation) bool { return row.Replaces == a.ID && row.Status.Ready }
+	return a != nil && a.TerminalDesired() && slices.ContainsFunc(d.preparations, succeeds)
+}
+
 // stopUnstarted handles a slot of a failed deployment whose version has not started on its volume, but still might. The
 // fallback returns once the node has confirmed that it stopped in time. It reports whether the slot waits for that.
 func (g *groupDiff) stopUnstarted(d *jobDiff, s *slot) bool {
@@ -212,7 +231,7 @@ func (g *groupDiff) incumbentSpec(d *jobDiff, s *slot) *groupSpec {
 		return nil
 	}
 
-	v, stoppedEarlier := d.versionOf(a), a.TerminalDesired() && a.DesiredTime < d.job.SubmitTime
+	v, stoppedEarlier := d.versionOf(a), a.TerminalDesired() && a.DesiredTime < d.job.SubmitTime && !d.madeWay(a)
 	if (stoppedEarlier && !d.precedesUnrestored(a)) || v == nil || v.CreateIndex != d.job.CreateIndex {
 		return nil
 	}

@@ -72,6 +72,8 @@ func TestLongHistories(t *testing.T) {
 		"migration/spare scale-to-0 update",
 		"only-canary/spare update crash@0 update",
 		"all-at-once/full update-too-large force-drain",
+		"no-deployment/spare update@1 wrong-constraint@1 stop start",
+		"database/full update@1 update@1 update-too-large@5 update-too-large",
 	} {
 		if o := replayNamed(t, history); len(o.violations) > 0 {
 			t.Errorf("%s:\n%s", history, o.trace.String())
