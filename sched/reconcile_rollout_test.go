@@ -314,7 +314,17 @@ func (r *rolloutHistory) checkRecovers() {
 	})
 	proven := mayReturn || !j.Rollout.Groups["web"].Canarying() &&
 		strings.HasPrefix(j.TaskGroups[0].Tasks[0].Config["image"].(string), "v")
-	if c := r.countSlots(w.snap()); proven && (c.healthy < c.slots || c.extra+c.canaries > 0) {
+
+	// A failed deployment then takes no slot from a version in between, even if that one does not work.
+	kept := map[int]bool{}
+	for a := range w.snap().AllocsByJob("default", "web") {
+		isBroken := !a.TerminalDesired() && !a.Canary && !strings.HasPrefix(w.imageOf(a), "v")
+		if isBroken && j.Rollout.Failed() && stable != nil && !mayReturn && a.JobVersion > stable.Version {
+			kept[a.Index] = true
+		}
+	}
+
+	if c := r.countSlots(w.snap()); proven && (c.healthy+len(kept) < c.slots || c.extra+c.canaries > 0) {
 		r.t.Fatalf("unexpected final counts: %+v", c)
 	}
 }
