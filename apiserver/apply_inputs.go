@@ -135,8 +135,8 @@ func (c *call) sealValues(snap *state.Snapshot, job *state.Job, store *inputs.St
 	writes []state.PutVariable, err error,
 ) {
 	if len(store.New) > maxAppliedVariables {
-		return nil, api.NewError(api.CodeTooLarge, "split the project", "job %q has %d sets of secrets, the limit is %d",
-			job.ID, len(store.New), maxAppliedVariables)
+		return nil, api.NewError(api.CodeTooLarge, "split the project",
+			"job %q has %d sets of secrets, the limit is %d", job.ID, len(store.New), maxAppliedVariables)
 	}
 
 	for _, path := range slices.Sorted(maps.Keys(store.New)) {
@@ -180,7 +180,7 @@ func checkKnowsInputs(snap *state.Snapshot, a appliedJSON, job *state.Job) error
 		return nil
 	}
 	return withCause(cause.OldClient, api.NewError(api.CodeConflict, "upgrade the CLI; a program has to send a Release",
-		"nothing was applied because the cluster keeps the secrets of project %q, which this client cannot use", job.ID))
+		"nothing was applied because this client cannot use the secrets that project %q keeps", job.ID))
 }
 
 // author identifies the caller across the tokens that each login creates.

@@ -242,7 +242,8 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	snap, warnings = withVariables(snap, state.ApplyJobs{Variables: values.writes}), append(warnings, values.warnings...)
+	snap = withVariables(snap, state.ApplyJobs{Variables: values.writes})
+	warnings = append(warnings, values.warnings...)
 	if err := checkKeepsData(snap, cmd); err != nil {
 		return nil, err
 	}

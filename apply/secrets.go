@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/apply/inputs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/state/varref"
@@ -148,20 +149,8 @@ func withNewKeys(stored, given map[string]string) map[string]string {
 
 // differences returns the sorted names of the items that differ, except that of an empty Secret's placeholder.
 func differences(before, after map[string]string) (added, changed, removed []string) {
-	for _, name := range slices.Sorted(maps.Keys(after)) {
-		switch old, found := before[name]; {
-		case name == varref.Placeholder:
-		case !found:
-			added = append(added, name)
-		case old != after[name]:
-			changed = append(changed, name)
-		}
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if _, found := after[name]; !found && name != varref.Placeholder {
-			removed = append(removed, name)
-		}
-	}
-	return added, changed, removed
+	added, changed, removed = inputs.Differences(before, after)
+	isPlaceholder := func(name string) bool { return name == varref.Placeholder }
+	return slices.DeleteFunc(added, isPlaceholder), slices.DeleteFunc(changed, isPlaceholder),
+		slices.DeleteFunc(removed, isPlaceholder)
 }

@@ -40,7 +40,8 @@ func newCheckout(t *testing.T, files ...string) *checkout {
 func (c *checkout) write(files ...string) {
 	for pair := range slices.Chunk(files, 2) {
 		name := filepath.Join(c.dir, pair[0])
-		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(pair[1]), 0o600)); err != nil {
+		err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(pair[1]), 0o600))
+		if err != nil {
 			c.t.Fatal(err)
 		}
 	}
@@ -138,7 +139,9 @@ func service(keys string) string {
 
 // generatedProject uses each variable in a random way.
 func generatedProject(r *rand.Rand) string {
-	forms := []string{"%s", "%[1]s=$%[1]s", "X_%[1]s=${%[1]s:-dev}", "Y_%[1]s=a-${%[1]s:?}-b", "Z_%[1]s=db://u:$%[1]s@db"}
+	forms := []string{
+		"%s", "%[1]s=$%[1]s", "X_%[1]s=${%[1]s:-dev}", "Y_%[1]s=a-${%[1]s:?}-b", "Z_%[1]s=db://u:$%[1]s@db",
+	}
 
 	var text strings.Builder
 	text.WriteString("services:\n")
@@ -153,7 +156,8 @@ func generatedProject(r *rand.Rand) string {
 
 		for _, keys := range []string{
 			"env_file: [public.env, app.env, {path: extra.env, required: false}]", "command: serve $DB_PASSWORD $MODE",
-			"healthcheck: {test: ping $API_TOKEN}", "secrets: [key, pin]", "configs: [inline, passed]", "cpus: ${CPUS:-1}",
+			"healthcheck: {test: ping $API_TOKEN}", "secrets: [key, pin]", "configs: [inline, passed]",
+			"cpus: ${CPUS:-1}",
 		} {
 			if r.IntN(2) > 0 {
 				text.WriteString("    " + keys + "\n")
@@ -179,8 +183,9 @@ func TestCleanCloneChangesNothing(t *testing.T) {
 
 			n := fmt.Sprint(r.IntN(3))
 			values := map[string]string{
-				"DB_PASSWORD": "sesame-pw" + n, "API_TOKEN": "sesame-token", "DB_URL": "pg://bob:sesame-url" + n + "@db",
-				"HIDDEN": "sesame-pin" + n, "MODE": "live" + n, "DB_NAME": "shop", "TAG": "2", "CPUS": "0.5",
+				"DB_PASSWORD": "sesame-pw" + n, "API_TOKEN": "sesame-token", "HIDDEN": "sesame-pin" + n,
+				"DB_URL": "pg://bob:sesame-url" + n + "@db", "MODE": "live" + n, "DB_NAME": "shop", "TAG": "2",
+				"CPUS": "0.5",
 			}
 			file := ""
 			owner.shell = nil

@@ -83,7 +83,8 @@ func withContents(in state.Input, record state.Release, read Reader) (full api.I
 		return full, api.ErrNotFound
 	}
 
-	full.Text, full.Items, full.Private, full.Ambiguous, full.Override = v.Text, v.Items, v.Private, v.Ambiguous, v.Override
+	full.Text, full.Items, full.Override = v.Text, v.Items, v.Override
+	full.Private, full.Ambiguous = v.Private, v.Ambiguous
 	return full, nil
 }
 
@@ -133,7 +134,8 @@ func (k *Kept) reference(value string) string {
 	return api.ReferenceStart + id + api.ReferenceEnd
 }
 
-var referencePattern = regexp.MustCompile(api.ReferenceStart + `[0-9a-f]{24}` + api.ReferenceWords + "?" + api.ReferenceEnd)
+var referencePattern = regexp.MustCompile(
+	api.ReferenceStart + `[0-9a-f]{24}` + api.ReferenceWords + "?" + api.ReferenceEnd)
 
 // Resolve replaces the references in the items of a request with their secrets.
 func (k *Kept) Resolve(request *api.ProjectValues) error {

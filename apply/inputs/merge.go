@@ -82,7 +82,9 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 			merged = append(merged, in)
 		}
 	}
-	slices.SortFunc(merged, func(a, b api.Input) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(merged, func(a, b api.Input) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
 
 	k.inputs = merged
 	return nil
@@ -154,7 +156,8 @@ func checkGiven(given []api.Input) error {
 	seen := &Kept{}
 	for _, in := range given {
 		if !slices.Contains(kinds, in.Kind) || in.Name == "" || seen.Find(in.Kind, in.Name) != nil {
-			return api.NewError(api.CodeInvalid, "", "the input %.100q of kind %.20q is invalid or repeated", in.Name, in.Kind)
+			return api.NewError(api.CodeInvalid, "", "the input %.100q of kind %.20q is invalid or repeated",
+				in.Name, in.Kind)
 		}
 		seen.inputs = append(seen.inputs, in)
 
@@ -162,7 +165,8 @@ func checkGiven(given []api.Input) error {
 		values := in.Text + strings.Join(slices.Collect(maps.Values(in.Items)), "\n")
 		if in.Kind != state.InputSecret && sops.IsEncrypted([]byte(values)) {
 			return refusal(cause.Ciphertext, "set SOPS_AGE_KEY or SOPS_AGE_KEY_FILE to a key of the file",
-				"%s is not decrypted, and services would get ciphertext instead of its values", cmp.Or(in.Source, in.Name))
+				"%s is not decrypted, and services would get ciphertext instead of its values",
+				cmp.Or(in.Source, in.Name))
 		}
 	}
 	return nil

@@ -42,7 +42,8 @@ func TestCloneReleasesWithWhatTheClusterKeeps(t *testing.T) {
 		h.shopFile("prod.yml", "services: {web: {user: app}}")
 		h.inTemp(`cd shop; printf '*.env\n*.override.yml\n' >.gitignore; git init -q; commit .; git clone -q . ../clone
 			printf 'API_KEY=sesame1\nDB_NAME=live\n' >.env; echo A=sesame2 >app.env`)
-		h.pipe("", "apply -f $TMP/shop/compose.yml -f $TMP/shop/prod.yml --profile mail --host-paths volumes --scale mail=2", 0, "")
+		h.pipe("", "apply -f $TMP/shop/compose.yml -f $TMP/shop/prod.yml --profile mail --host-paths volumes "+
+			"--scale mail=2", 0, "")
 
 		clone := "apply -f $TMP/clone --prune --yes " + h.secretFor("--policy", "ci")
 		h.pipe("", clone, 0, "Kept from the previous release: -f compose.yml, -f prod.yml, --profile mail, "+
@@ -100,7 +101,8 @@ func TestMissingOptionalEnvFileKeepsSecrets(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
-		h.shopFile("compose.yml", "services: {web: {image: "+kubeImage+", env_file: [a.env, {path: b.env, required: false}]}}")
+		h.shopFile("compose.yml",
+			"services: {web: {image: "+kubeImage+", env_file: [a.env, {path: b.env, required: false}]}}")
 		h.shopFile("a.env", "API_KEY=default")
 		h.shopFile("b.env", "API_KEY=sesame")
 		h.pipe("", "apply -f $TMP/shop", 0, "")

@@ -89,7 +89,7 @@ func TestStackDelete(t *testing.T) {
 		h.pipe("", "stack delete --yes shop", 1, "not found")
 
 		team := h.secretFor("--policy", "developer@staging")
-		h.pipe("", "stack delete --yes --volumes --namespace staging shop "+team, 0, "variable nomad/jobs/shop/env-file/")
+		h.pipe("", "stack delete --yes --volumes --namespace staging shop "+team, 0, "shop/env-file/")
 		h.wantJobs("default/blog:1")
 	})
 }

@@ -106,7 +106,7 @@ func ownApplication(l *lab, _ section) {
 	deployDirectory(m)
 }
 
-// releaseFromCI runs the command of deploy-from-ci.md in a checkout without env files, after a change of the secret key.
+// releaseFromCI runs the command of deploy-from-ci.md in a checkout without env files, with a new secret key.
 func releaseFromCI(m *machine) {
 	token := tokenSecret.FindStringSubmatch(m.sh("drover acl token create --name pipeline --policy ci"))[1]
 	m.sh("echo rotated | drover job env set notes SECRET_KEY=-")

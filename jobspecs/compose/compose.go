@@ -54,15 +54,15 @@ type Input struct {
 	Unguarded bool
 
 	// Kept has the inputs that the cluster keeps of the project. KeptEnvFiles lists those of EnvFiles that it was
-	// applied with, and so may be missing. KeptProfiles applies unless Profiles or COMPOSE_PROFILES is set, and KeptScale
-	// to the enabled services that Scale lacks.
+	// applied with, and so may be missing. KeptProfiles applies unless Profiles or COMPOSE_PROFILES is set, and
+	// KeptScale to the enabled services that Scale lacks.
 	Kept         []api.Input
 	KeptEnvFiles []string
 	KeptProfiles []string
 	KeptScale    map[string]int
 
-	// Tracking describes a file of the checkout. Without it, all are Tracked. With NoLocal, the others count as missing,
-	// and so do the secrets in Environ.
+	// Tracking describes a file of the checkout. Without it, all are Tracked. With NoLocal, the others count as
+	// missing, and so do the secrets in Environ.
 	Tracking func(path string) Tracking
 	NoLocal  bool
 

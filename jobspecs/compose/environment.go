@@ -70,7 +70,8 @@ func (v *variables) readServiceEnv(f types.EnvFile, earlier types.Mapping, looku
 
 	file := Source{Name: f.Path, Text: text}
 	isKept := v.isUnchanged(state.InputEnvFile, file)
-	own, isDecrypted, err := v.readEnvValues(file, f.Format, earlier, v.withKept(lookup, file, f.Format, earlier), isKept)
+	lookup = v.withKept(lookup, file, f.Format, earlier)
+	own, isDecrypted, err := v.readEnvValues(file, f.Format, earlier, lookup, isKept)
 	switch {
 	case err != nil:
 		return nil, err
@@ -86,7 +87,9 @@ func (v *variables) readServiceEnv(f types.EnvFile, earlier types.Mapping, looku
 }
 
 // withKept returns a lookup that ends with the kept variables, except for the names that env files set themselves.
-func (v *variables) withKept(lookup dotenv.LookupFn, file Source, format string, earlier types.Mapping) dotenv.LookupFn {
+func (v *variables) withKept(
+	lookup dotenv.LookupFn, file Source, format string, earlier types.Mapping,
+) dotenv.LookupFn {
 	own := types.Mapping{}
 	_ = file.readEnv(format, own, func(string) (string, bool) { return "x", true }) // the caller's reading reports it
 

@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// A conversion for `drover apply` lists the inputs that it has read, so that the cluster can keep them. Where a checkout
-// lacks one, it uses the kept one. That has a reference for each secret, which is converted like the secret itself.
+// A conversion for `drover apply` lists the inputs that it has read, so that the cluster can keep them. Where a
+// checkout lacks one, it uses the kept one. That has a reference for each secret, which is converted like the secret.
 
 // Tracking tells whether Git shares a file with the other checkouts.
 type Tracking int

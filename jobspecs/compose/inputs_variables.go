@@ -136,7 +136,8 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 		v.usedKept[key] = true
 		return
 	case !use.set && kept.Ambiguous:
-		c.refuse("variables", name+" is not set, and the included projects had different values", "restore their env files")
+		c.refuse("variables", name+" is not set, and the included projects had different values",
+			"restore their env files")
 		return
 	case !use.set:
 		// The name of what an env file refers to may be a part of a password.

@@ -83,8 +83,10 @@ Ingress, requires --prune.
 A Compose project runs as one job, in a stack of the same name. Later files
 override earlier ones. In a directory without job files or manifests, compose.yml
 and compose.override.yml are read. Secrets, private keys, the values of env_file
-and passwords are stored as variables, and follow the files.
-Removing a service requires --prune, which stops no other job without --stack.
+and passwords are stored as variables. The cluster keeps them, and the project's
+flags, for an apply that lacks them. An env file outside Git changes them only
+from a checkout that has applied its current values, or with --update-secrets.
+Removing a service, a volume, a secret or an address requires --prune.
 Services with "build" are built and then imported or pushed, as by "drover deploy".
 Other services keep their image until its name changes or you add --pull.
 A writable directory is copied into its volume once, and later edits are refused.
@@ -123,7 +125,9 @@ Exit codes:
 			if o.updateSecrets && o.keepSecrets {
 				return errors.New("--update-secrets and --keep-secrets contradict each other; omit one of them")
 			}
-			o.allow = api.Allow{Removals: o.prune, Moves: o.mayMove, Secrets: o.updateSecrets, KeptSecrets: o.keepSecrets}
+			o.allow = api.Allow{
+				Removals: o.prune, Moves: o.mayMove, Secrets: o.updateSecrets, KeptSecrets: o.keepSecrets,
+			}
 			if o.git != nil {
 				return o.applyFromGit(cmd.Context(), a)
 			}

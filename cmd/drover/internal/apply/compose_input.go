@@ -58,8 +58,8 @@ func (o *composeOptions) rejectFlags() error {
 // input reads the files of a project, for which a directory may stand. The first determines its directory.
 func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compose.Input, error) {
 	in := compose.Input{
-		Dir: ".", Environ: found.environ, EnvFiles: withoutReset(o.envFiles), Profiles: o.profiles, OneGroup: o.oneGroup,
-		HostPaths: o.hostPaths, DefaultCaps: taskconfig.DefaultCaps(), Scale: map[string]int{},
+		Dir: ".", Environ: found.environ, EnvFiles: withoutReset(o.envFiles), Profiles: o.profiles,
+		OneGroup: o.oneGroup, HostPaths: o.hostPaths, DefaultCaps: taskconfig.DefaultCaps(), Scale: map[string]int{},
 		Decrypt: found.keys.Decrypt, Recipient: found.keys.Recipient,
 	}
 	if !slices.Contains([]string{"", "volumes", "node"}, o.hostPaths) {

@@ -173,7 +173,8 @@ func (o *applyOptions) printKept(w io.Writer) {
 // trackingIn returns a function that asks the repository of a project about a file.
 func trackingIn(ctx context.Context, dir string) func(path string) compose.Tracking {
 	succeeds := func(dir string, args ...string) bool {
-		return exec.CommandContext(ctx, "git", append([]string{"--no-optional-locks", "-C", dir}, args...)...).Run() == nil
+		args = append([]string{"--no-optional-locks", "-C", dir}, args...)
+		return exec.CommandContext(ctx, "git", args...).Run() == nil
 	}
 	inGit := sync.OnceValue(func() bool { return succeeds(dir, "rev-parse", "--is-inside-work-tree") })
 

@@ -119,8 +119,8 @@ func Run(ctx context.Context, a *cli.App, c *api.Client, builds ...*Build) error
 
 func (b *Build) build(ctx context.Context, t tool) error {
 	if b.Kept != "" {
-		return fmt.Errorf("%s.build: %s needs a secret that this checkout lacks, and the cluster gives none to builds\n  "+
-			"Set its variable in the environment", b.Service, b.Kept)
+		return fmt.Errorf("%s.build: %s needs a secret that this checkout lacks, and the cluster gives none to "+
+			"builds\n  Set its variable in the environment", b.Service, b.Kept)
 	}
 	if b.Secret != "" {
 		return fmt.Errorf("%s.build: %s looks like a secret, and other users can see the builder's arguments\n  "+
