@@ -27,7 +27,7 @@ func auditedObjects() map[string]string {
 		"deployment.promote": "promote the roll-out of version 1 of job default/rolled",
 		"job.apply":          "stack default/shop; job default/new",
 		"job.dispatch":       "job default/convert",
-		"job.env.set":        "job default/web",
+		"job.env.set":        "job default/web; variable default/nomad/jobs/web/env-file/*",
 		"job.exec.start":     "job default/copied-*/exec-*",
 		"job.exec.stop":      "job default/copied-*/exec-1 (purge)",
 		"job.periodic.force": "job default/backup",

@@ -338,7 +338,9 @@ PreparationStatus: Ready Error Failed Download
 PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat
 Release: Origin Commit Dirty Builds Overrides Extended Notes Args Inputs Variables Project DefaultName Seeds Files
 Build: Digest Commit Dirty Project
-Project: Root Remote Subdir Path`
+Project: Root Remote Subdir Path
+ProjectArgs: Files EnvFiles Profiles Scale HostPaths OneGroup
+Input: Kind Name Source Absent Digest Values Local Ignored Holders`
 
 func BenchmarkPack(b *testing.B) {
 	c := RegisterJob{RequestID: "r-1", Job: testJob("job-1", 1)}

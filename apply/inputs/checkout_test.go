@@ -25,6 +25,7 @@ type checkout struct {
 	dir      string
 	shell    []string
 	envFiles []string
+	modified bool // its committed env files have changes
 	noLocal  bool
 	fromGit  bool
 	allow    api.Allow
@@ -60,7 +61,10 @@ func (c *checkout) apply(cluster *Kept) (deployed, error) {
 	in := compose.Input{
 		Dir: c.dir, JobDir: c.dir, Apply: true, Environ: c.shell, Kept: cluster.Masked(), NoLocal: c.noLocal,
 		Tracking: func(path string) compose.Tracking {
-			if name := filepath.Base(path); name == "compose.yml" || strings.Contains(name, "public") {
+			switch name := filepath.Base(path); {
+			case name == "public.env" && c.modified:
+				return compose.Modified
+			case name == "compose.yml", strings.Contains(name, "public"):
 				return compose.Tracked
 			}
 			return compose.Ignored
@@ -221,6 +225,7 @@ func TestOnlyAHolderEditsALocalFile(t *testing.T) {
 
 	for _, c := range []struct{ file, text, named string }{
 		{".env", "DB_PASSWORD=dev", ".env (DB_PASSWORD)"}, {".env", "DB_PASSWORD=", ".env (DB_PASSWORD)"},
+		{".env", "COMPOSE_PROFILES=dev", "COMPOSE_PROFILES"}, {".env", "COMPOSE_FILE=dev.yml", "COMPOSE_FILE"},
 		{".env", "DEBUG=1", ".env (DEBUG)"}, {"app.env", "", "app.env"}, {"key", "dev", "key"},
 		{"extra.env", "A=dev", "extra.env"}, {"override.yml", "services: {web: {user: dev}}", "override.yml"},
 	} {
@@ -233,7 +238,7 @@ func TestOnlyAHolderEditsALocalFile(t *testing.T) {
 		colleague.allow.Removals = true
 		colleague.wantRefusal(cluster, cause.LocalDiffers, c.named)
 		colleague.allow.Secrets = true
-		if colleague.mustApply(cluster).String() == want.String() {
+		if colleague.mustApply(cluster).String() == want.String() && !strings.HasPrefix(c.named, "COMPOSE_") {
 			t.Errorf("%s: --update-secrets has changed nothing", c.file)
 		}
 	}
@@ -247,6 +252,8 @@ func TestOnlyAHolderEditsALocalFile(t *testing.T) {
 
 	owner.write(".env", "")
 	owner.shell = []string{"DB_PASSWORD=dev"}
+	owner.wantRefusal(cluster, cause.LocalDiffers, "the shell (DB_PASSWORD)")
+	owner.shell = []string{"DB_PASSWORD="}
 	owner.wantRefusal(cluster, cause.LocalDiffers, "the shell (DB_PASSWORD)")
 }
 
@@ -275,6 +282,70 @@ func TestPublicDefaultDoesNotReplaceAKeptValue(t *testing.T) {
 			}
 			clone.wantValue(cluster, "sesame")
 		}
+	}
+}
+
+func TestPasswordUnderAnotherNameIsNotShown(t *testing.T) {
+	project := service("environment: {DB_PASSWORD: $PG, URL: 'pg://u:${DBP}@$HOST', SERVER: $HOST}\n"+
+		"    logging: {options: {splunk-token: $SPLUNK}}") +
+		"  tool: {image: a, profiles: [a], environment: [A_KEY=$ADM]}"
+	cluster := &Kept{}
+	owner := newCheckout(t, "compose.yml", project,
+		".env", "PG=sesame1\nDBP=sesame2\nADM=sesame3\nSPLUNK=sesame4\nHOST=db")
+	newCheckout(t, "compose.yml", project).wantSame(cluster, owner.mustApply(cluster))
+}
+
+func TestCommittedExampleReplacesNoSecret(t *testing.T) {
+	for _, keys := range []string{"environment: [DB_PASSWORD]", "env_file: public.env"} {
+		cluster, files := &Kept{}, []string{"compose.yml", service(keys), "public.env", "DB_PASSWORD=changeme"}
+		owner, clone := newCheckout(t, files...), newCheckout(t, files...)
+		owner.envFiles, clone.envFiles = []string{"public.env"}, []string{"public.env"}
+		owner.mustApply(cluster)
+
+		owner.modified = true
+		owner.write("public.env", "DB_PASSWORD=sesame")
+		owner.wantValue(cluster, "sesame")
+		clone.wantRefusal(cluster, cause.LocalDiffers, "not in Git")
+	}
+}
+
+func TestCommitRemovesOnlyAPlainVariable(t *testing.T) {
+	cluster := &Kept{}
+	c := newCheckout(t, "compose.yml", service("environment: [DB_PASSWORD]"), "public.env", "DB_PASSWORD=sesame\nTAG=2")
+	c.envFiles = []string{"public.env"}
+	c.wantValue(cluster, "app:2")
+
+	c.write("public.env", "")
+	for range 2 {
+		c.wantValue(cluster, "app:1")
+		c.wantValue(cluster, "sesame")
+	}
+}
+
+func TestNewVariableComesFromAHolder(t *testing.T) {
+	cluster, next := &Kept{}, service("environment: [DB_PASSWORD, API_KEY]")
+	owner := newCheckout(t, "compose.yml", service("environment: [DB_PASSWORD]"), ".env", "DB_PASSWORD=sesame1\nTAG=2")
+	owner.mustApply(cluster)
+	newCheckout(t, "compose.yml", next, ".env", "API_KEY=dev").wantRefusal(cluster, cause.LocalDiffers, "API_KEY")
+
+	// A value from another shell does not lock the holder out.
+	pipeline := newCheckout(t, "compose.yml", next)
+	pipeline.shell = []string{"TAG=3"}
+	pipeline.wantValue(cluster, "app:3")
+	owner.wantValue(cluster, "app:2")
+}
+
+func TestMountedFileFollowsItsHolder(t *testing.T) {
+	file := func(digest string) []api.Input {
+		in := state.Input{Kind: state.InputFile, Name: "settings.php", Local: true, Digest: digest}
+		return []api.Input{{Input: in}}
+	}
+	cluster, owner := &Kept{}, Checkout{Author: "owner"}
+	if err := errors.Join(cluster.Merge(file("1"), owner, true), cluster.Merge(file("2"), owner, true)); err != nil {
+		t.Fatal(err)
+	}
+	if err := cluster.Merge(file("3"), Checkout{}, true); !strings.Contains(fmt.Sprint(err), "settings.php") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -53,7 +53,7 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 	var merged, differing []api.Input
 	for _, in := range given {
 		stored := k.Find(in.Kind, in.Name)
-		if in.Absent && stored != nil && !stored.Absent {
+		if in.Absent && stored != nil && !stored.Absent && !isDeletedLine(in, *stored) {
 			merged = append(merged, *stored)
 			continue
 		}
@@ -61,8 +61,10 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 		in.Holders, in.Override = nil, nil
 		if stored != nil && isSame(in, *stored) {
 			in.Holders, in.Override = stored.Holders, stored.Override
-		} else if isRecorded && !from.mayReplace(stored, in) {
+		} else if isRecorded && !from.mayReplace(k, stored, in) {
 			differing = append(differing, in)
+		} else if stored != nil && isPlainShellValue(in) { // its holders may still apply their files
+			in.Holders = stored.Holders
 		}
 
 		if in.Local && !slices.Contains(in.Holders, from.id()) {
@@ -71,8 +73,7 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 		merged = append(merged, in)
 	}
 	if len(differing) > 0 {
-		return refusal(cause.LocalDiffers, "to keep the project's values, add --no-local; to replace them with yours, "+
-			"add --update-secrets", localDiffers, describe(differing))
+		return refuseDiffering(differing)
 	}
 
 	next := &Kept{inputs: merged}
@@ -106,20 +107,69 @@ func CheckUnrecorded(given []api.Input, plan []api.PlannedSecret, allow api.Allo
 	return nil
 }
 
+// isDeletedLine reports whether an absent variable is one that is not secret, and that a commit has removed.
+func isDeletedLine(in, stored api.Input) bool {
+	return in.Source != "" && in.Source == stored.Source && !stored.Local && len(stored.Items) == 0
+}
+
+func isPlainShellValue(in api.Input) bool {
+	return in.Kind == state.InputVariable && in.Source == "" && !in.Absent && len(in.Items) == 0
+}
+
 // mayReplace reports whether an input is an edit of the stored one, which is nil or has other contents.
-func (c Checkout) mayReplace(stored *api.Input, in api.Input) bool {
+func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 	switch {
-	case !in.Local, in.Absent, in.Kind == state.InputFile, c.Allow.Secrets:
+	case in.Absent, c.Allow.Secrets:
 		return true
-	case stored == nil: // the Compose files name the others, but an override file is read because it exists
-		return in.Kind != state.InputCompose || !in.Ignored
+	case in.Kind == state.InputFile: // only a file that is mounted by itself has a digest
+		return stored == nil || !in.Local || in.Digest == "" || stored.Digest == "" || c.mayChange(stored)
+	case stored == nil && in.Kind == state.InputCompose: // an override file is read because it exists
+		return !in.Ignored
+	case stored == nil:
+		return !in.Ignored || c.isAmongHolders(k)
 	case stored.Absent:
-		return !in.Ignored || c.mayChange(stored)
+		return !in.Ignored || (c.mayChange(stored) && c.isAmongHolders(k))
+	}
+
+	isSecret, isSameSource := len(stored.Items) > 0, in.Source == stored.Source
+	isSameFile := isSameSource && (in.Source != "" || in.Kind != state.InputVariable)
+	switch {
+	case isPlainShellValue(in): // a pipeline sets a secret that it lacks to an empty value
+		return !isSecret || c.mayChange(stored)
+	case !in.Local: // a committed file may be the example that the secrets were typed into
+		isExample := isSecret && stored.Local && !stored.Ignored && isSameFile && in.Digest == ""
+		return !isExample || c.mayChange(stored)
+	case !stored.Local && !in.Ignored && isSameFile: // an edit of a committed file
+		return true
 	}
 
 	// Its holder may have forgotten to export a secret, and have a file with one for development.
-	changesSource := in.Source != stored.Source && len(stored.Items) > 0
-	return c.mayChange(stored) && !changesSource
+	return c.mayChange(stored) && (isSameSource || !isSecret)
+}
+
+// isAmongHolders reports whether the checkout holds one of the project's values, or none is held.
+func (c Checkout) isAmongHolders(k *Kept) bool {
+	var holders []string
+	for _, in := range k.inputs {
+		if !in.Absent && in.Kind != state.InputFile {
+			holders = append(holders, in.Holders...)
+		}
+	}
+	return len(holders) == 0 || slices.Contains(holders, c.id())
+}
+
+func refuseDiffering(differing []api.Input) error {
+	hint := "to keep the project's values, add --no-local; to replace them with yours, add --update-secrets"
+	switch first := differing[0]; {
+	case first.Kind == state.InputFile:
+		hint = "to keep the project's file, move yours away; to replace it, add --update-secrets"
+	case !first.Local:
+		return refusal(cause.LocalDiffers, "to keep them, unset those variables, or remove the file from Git and from "+
+			"this checkout; to replace them, add --update-secrets",
+			"the project runs with secrets that are not in Git, and this checkout would replace them: %s",
+			describe(differing))
+	}
+	return refusal(cause.LocalDiffers, hint, localDiffers, describe(differing))
 }
 
 // checkOverrides refuses an apply that lacks a Compose file. The leader cannot merge the kept one into the job.

@@ -1,6 +1,7 @@
 package overrides
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -59,6 +60,9 @@ func (e *edit) set(name, value string) error {
 	}
 
 	isDeferred := e.req.Task == "" && e.setInput(name, value, old)
+	if old == nil && e.req.Task == "" && e.setInserted(name, value) {
+		return nil
+	}
 	if old == nil {
 		return e.add(name, value, isDeferred)
 	}
@@ -85,6 +89,39 @@ func (e *edit) set(name, value string) error {
 		}
 	}
 	return nil
+}
+
+// setInserted replaces a kept secret that the Compose files insert under other names, as in POSTGRES_PASSWORD: ${PG}.
+// It reports whether there is one.
+func (e *edit) setInserted(name, value string) (found bool) {
+	in := keptVariable(e.kept, name)
+	if in == nil || !in.Private {
+		return false
+	}
+
+	own := inputs.Value(*in)
+	for _, t := range e.tasks {
+		for _, item := range slices.Sorted(maps.Keys(t.blocks[passwords].items)) {
+			p := place{t.id, passwords, item}
+			submitted := *cmp.Or(e.changes[p].Own, t.item(p))
+			if hasIt := withPassword(submitted, own, "") != submitted; hasIt {
+				e.write(t, p, new(withPassword(submitted, own, value)))
+				found = true
+			}
+		}
+	}
+	if found && own != value {
+		e.replaced[name] = own
+	}
+	return found
+}
+
+// withPassword replaces a password in a text that consists of it, or has it in a URL.
+func withPassword(text, old, password string) string {
+	if text == old {
+		return password
+	}
+	return strings.ReplaceAll(text, ":"+old+"@", ":"+password+"@")
 }
 
 // oldValue returns the value that a name has in the selected tasks, or nil. Stored values come before those in the job.

@@ -1,6 +1,7 @@
 package overrides
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -80,5 +81,44 @@ func TestChangesOfKeptInputs(t *testing.T) {
 		if equal(in.Override, new("sesame")) || strings.Contains(fmt.Sprint(in), "sesame") {
 			t.Errorf("clients can read the value of %s", in.Name)
 		}
+	}
+}
+
+// projectWith returns a job with one task, whose passwords are given, and the secret PG that they are built from.
+func projectWith(t *testing.T, items map[string]string) (*Job, *inputs.Kept) {
+	block := state.Template{DestPath: "secrets/.env.env", EmbeddedTmpl: `"nomad/jobs/p/env-file/v-aaaaaaaaaa"`}
+	task := state.Task{Name: "web", Env: map[string]string{}, Templates: []state.Template{block}}
+	for name := range items {
+		task.Env[name] = passwordReference(name)
+	}
+
+	spec := &state.Job{ID: "p", TaskGroups: []state.TaskGroup{{Name: "web", Tasks: []state.Task{task}}}}
+	j, err := Open(spec, state.Release{}, func(string) (map[string]string, error) { return items, nil })
+	in := api.Input{Text: inputs.Placeholder("PG"), Items: map[string]string{"PG": "sesame"}, Private: true}
+	in.Kind, in.Name = state.InputVariable, "PG"
+
+	kept := &inputs.Kept{}
+	if err := errors.Join(err, kept.Merge([]api.Input{in}, inputs.Checkout{}, false)); err != nil {
+		t.Fatal(err)
+	}
+	return j, kept
+}
+
+func TestPasswordThatIsInsertedUnderOtherNames(t *testing.T) {
+	j, kept := projectWith(t, map[string]string{"DB_PASSWORD": "sesame", "URL": "pg://u:sesame@db/a"})
+	for _, password := range []string{"first", "second"} {
+		_, err := j.Change(api.EnvFileChange{Set: map[string]string{"PG": password}}, kept)
+		got := j.tasks[0].blocks[passwords].items
+		if err != nil || got["DB_PASSWORD"] != password || got["URL"] != "pg://u:"+password+"@db/a" {
+			t.Errorf("got %v and %v, want %s", err, got, password)
+		}
+	}
+
+	// The file still has the old password when its URL is edited.
+	next, _ := projectWith(t, map[string]string{"DB_PASSWORD": "sesame", "URL": "pg://u:sesame@db/b"})
+	next.changes = j.changes
+	next.repeat(kept)
+	if got := next.tasks[0].blocks[passwords].items["URL"]; got != "pg://u:second@db/b" {
+		t.Errorf("got %s after the edit", got)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // An env file does not record which values were built from others, as in URL=db://user:${PW}@db, so they are searched.
 var (
-	passwordName = regexp.MustCompile(`(?i)PASS|PW|SECRET|TOKEN|KEY|SALT|CREDENTIAL`)
+	passwordName = regexp.MustCompile(`(?i)PASS|PW|SECRET|TOKEN|KEY|SALT|CREDENTIAL|PEPPER|PSK|DSN`)
 	urlPassword  = regexp.MustCompile(`://[^/@]*:[^/@]+@`)
 )
 

@@ -60,6 +60,10 @@ func (j *Job) repeat(kept *inputs.Kept) (warnings []string) {
 			}
 		}
 	}
+	for _, t := range j.tasks {
+		j.repeatInURLs(t)
+	}
+
 	if len(names) == 0 {
 		return nil
 	}
@@ -99,6 +103,25 @@ func (j *Job) repeatItems(t *task, recorded []change, mayBeCopy bool) (names []s
 		}
 	}
 	return names
+}
+
+// repeatInURLs gives a changed password to the URLs that an edited file has built from the replaced one.
+func (j *Job) repeatInURLs(t *task) {
+	for _, c := range slices.Collect(maps.Values(j.changes)) {
+		if c.Block == "" || c.Own == nil || c.Value == nil || *c.Own == "" {
+			continue
+		}
+
+		for _, label := range []string{passwords, envFile} {
+			for name, text := range t.blocks[label].items {
+				p := place{t.id, label, name}
+				if _, isChanged := j.changes[p]; !isChanged && strings.Contains(text, ":"+*c.Own+"@") {
+					j.changes[p] = change{place: p, Own: &text, Value: new(withPassword(text, *c.Own, *c.Value))}
+					t.put(p, j.changes[p].Value)
+				}
+			}
+		}
+	}
 }
 
 // repeatVariable reports whether it has changed what the container gets.

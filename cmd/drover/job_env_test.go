@@ -19,7 +19,7 @@ func (h *storyCluster) wantEnvFile(job, group, want string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	templates := fmt.Sprint(j.Group(group).Tasks[0].Templates)
+	_, templates, _ := strings.Cut(fmt.Sprint(j.Group(group).Tasks[0].Templates), "secrets/.env_file.env")
 	path := regexp.MustCompile(`nomad/jobs/\w+/env-file/v-\w+`).FindString(templates)
 	v, _, err := h.api.Variable(h.t.Context(), path, nil, api.QueryOptions{})
 	if err != nil {

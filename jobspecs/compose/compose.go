@@ -66,6 +66,8 @@ type Input struct {
 	Tracking func(path string) Tracking
 	NoLocal  bool
 
+	NamesFiles bool // the user has chosen Files, so COMPOSE_FILE has no effect
+
 	DefaultCaps []string // Linux capabilities that nodes allow by default
 
 	// Decrypt returns the plain text of an env file or a secret that SOPS has encrypted. Without it, no key fits.
@@ -153,7 +155,8 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 		in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: hclgen.NewPrerequisites(),
 		values: map[string]map[string]string{}, copies: map[string]pathCopy{},
 
-		linkAliases: linkAliases(p.Services), publishers: publishers(p.Services), hostOwners: map[string]string{},
+		passwordTexts: map[string]bool{},
+		linkAliases:   linkAliases(p.Services), publishers: publishers(p.Services), hostOwners: map[string]string{},
 	}
 	names := in.order(p)
 	if len(names) == 0 {
@@ -169,6 +172,7 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 	c.findGuards()
 	c.findPools()
 	if in.Apply {
+		c.findPasswordTexts()
 		c.storePasswords(names)
 	}
 	c.assignGroups(names)
@@ -232,6 +236,8 @@ type converter struct {
 	refusals  hclgen.Notes
 	copies    map[string]pathCopy // the results of copyOf, by path
 	prereqs   *hclgen.Prerequisites
+
+	passwordTexts map[string]bool // see findPasswordTexts
 
 	linkAliases map[string][]string // by service
 	publishers  map[string][]string // services, by the port that they publish

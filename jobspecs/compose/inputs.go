@@ -23,6 +23,7 @@ type Tracking int
 // The values of Tracking.
 const (
 	Tracked   Tracking = iota
+	Modified           // it is tracked, and differs from the commit
 	Untracked          // also if there is no repository
 	Ignored
 )
@@ -79,15 +80,23 @@ func (l ledger) lacks(file string) bool {
 // addFile records a file that was read. text is that of a Compose file or an encrypted one, and otherwise nil.
 func (v *variables) addFile(kind state.InputKind, file string, text []byte, items map[string]string) {
 	in := &api.Input{Input: state.Input{Kind: kind, Name: v.nameOf(file)}, Items: map[string]string{}}
-	in.Local, in.Ignored = v.tracking(file) != Tracked, v.tracking(file) == Ignored
 	if text != nil {
 		in.Digest = textDigest(text)
 	}
+	v.locate(in, file)
 
 	for name, value := range items {
 		in.Items[name] = v.reveal(value)
 	}
 	v.given[inputKey{kind, in.Name}] = in
+}
+
+// locate records whether the other checkouts have the file of an input.
+func (l ledger) locate(in *api.Input, file string) {
+	// Secrets are often typed into a committed example. An edit of an encrypted or a Compose file awaits its commit.
+	tracking := l.tracking(file)
+	awaitsCommit := tracking == Modified && in.Digest != ""
+	in.Local, in.Ignored = tracking != Tracked && !awaitsCommit, tracking == Ignored
 }
 
 // addAbsent records that the project refers to an input that has no value.
@@ -121,6 +130,7 @@ func (c *converter) inputs(job []byte) (given []api.Input, kept []string) {
 	for _, f := range c.in.Files[1:] {
 		v.addFile(state.InputCompose, f.Name, f.Text, nil)
 	}
+	c.useSettings()
 	for name, use := range v.uses {
 		c.addVariable(name, use, string(job))
 	}

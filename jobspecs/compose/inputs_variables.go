@@ -1,7 +1,11 @@
 package compose
 
 import (
+	"cmp"
+	"slices"
 	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -16,18 +20,36 @@ type source struct {
 
 // variableUse is what the project does with a variable.
 type variableUse struct {
-	value      string // with placeholders
-	set, unset bool   // both are true if only some included projects have it
-	differs    bool   // it has several values
-	inText     bool   // a Compose file inserts it
-	passed     bool   // the key environment passes it on
-	copied     bool   // a service gets its whole value as a secret
+	value      string   // with placeholders
+	set, unset bool     // both are true if only some included projects have it
+	differs    bool     // it has several values
+	texts      []string // the values of the Compose files that it is inserted into
+	passed     bool     // the key environment passes it on
+	copied     bool     // a service gets its whole value as a secret
 }
 
-// isOfMachine reports whether a variable describes a checkout or its user. The record has the flags that COMPOSE_FILE
-// and COMPOSE_PROFILES stand for.
+// isOfMachine reports whether a variable describes a checkout or its user, so that it is not kept.
 func isOfMachine(name string) bool {
 	return name == "PWD" || name == "HOME" || strings.HasPrefix(name, "COMPOSE_")
+}
+
+// useSettings records the variables that take the place of flags. The flags are kept, but an env file for development
+// must not change them unasked.
+func (c *converter) useSettings() {
+	v := c.variables
+	for name := range v.uses {
+		if isOfMachine(name) {
+			delete(v.uses, name)
+		}
+	}
+
+	flags := map[string]bool{"COMPOSE_FILE": c.in.NamesFiles, "COMPOSE_PROFILES": len(c.in.Profiles) > 0}
+	for name, hasFlag := range flags {
+		value, found := c.project.Environment[name]
+		if !hasFlag {
+			v.uses[name] = &variableUse{value: value, set: found, passed: true}
+		}
+	}
 }
 
 // use records that the project needs a variable, and returns the value to use instead of the checkout's.
@@ -43,7 +65,7 @@ func (v *variables) use(name, value string, found bool) (string, bool) {
 		marked := v.hide(name, value)
 		u.differs = u.differs || (u.set && u.value != marked)
 		u.value, u.set = marked, true
-	case isKept && !kept.Ambiguous:
+	case isKept && !kept.Ambiguous && !v.isRemoved(kept):
 		value, found = v.hide(name, v.keptValue(kept)), true
 		u.unset = true
 		v.usedKept[inputKey{state.InputVariable, name}] = true
@@ -55,6 +77,11 @@ func (v *variables) use(name, value string, found bool) (string, bool) {
 		return *kept.Override, true
 	}
 	return value, found
+}
+
+// isRemoved reports whether a commit has deleted the line of a variable that is not secret.
+func (v *variables) isRemoved(kept api.Input) bool {
+	return v.sharedFiles[kept.Source] && !kept.Local && len(kept.Items) == 0
 }
 
 func (v *variables) useOf(name string) *variableUse {
@@ -125,13 +152,49 @@ func (v *variables) outranks(name string, file source, value string) bool {
 	return isDefault && (len(kept.Items) > 0 || kept.Digest == textDigest([]byte(value)))
 }
 
+// findPasswordTexts records the values that count as passwords because of their key, as in POSTGRES_PASSWORD: ${PG}.
+func (c *converter) findPasswordTexts() {
+	add := func(name string, value *string) {
+		if value != nil && !secretMarker.MatchString(*value) && hasPassword(name, *value) {
+			c.passwordTexts[*value], c.passwordTexts[name+"="+*value] = true, true
+		}
+	}
+
+	for _, s := range c.project.AllServices() {
+		for name, value := range s.Environment {
+			add(name, value)
+		}
+		for name, value := range cmp.Or(s.Build, &types.BuildConfig{}).Args {
+			add(name, value)
+		}
+		for name, value := range cmp.Or(s.Logging, &types.LoggingConfig{}).Options {
+			add(name, &value)
+		}
+	}
+}
+
+// shows reports whether the job may show the result of an interpolation, apart from its placeholders.
+func (c *converter) shows(text string) bool {
+	if !c.passwordTexts[text] {
+		return true
+	}
+
+	// Another key may have the same value, which has stayed in the job.
+	for _, s := range c.project.Services {
+		for _, value := range s.Environment {
+			if value != nil && *value == text {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // addVariable records a variable that the project uses, unless its value is kept.
 func (c *converter) addVariable(name string, use *variableUse, job string) {
 	v, key := c.variables, inputKey{state.InputVariable, name}
 	from, kept := v.sources[name], v.kept[key]
 	switch {
-	case isOfMachine(name):
-		return
 	case use.set && from.kept:
 		v.usedKept[key] = true
 		return
@@ -139,9 +202,13 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 		c.refuse("variables", name+" is not set, and the included projects had different values",
 			"restore their env files")
 		return
+	case !use.set && v.isRemoved(kept):
+		v.addAbsent(state.InputVariable, name, false)
+		v.given[key].Source = kept.Source
+		return
 	case !use.set:
 		// The name of what an env file refers to may be a part of a password.
-		if isSpelledOut := use.inText || use.passed; isSpelledOut && !v.usedKept[key] {
+		if isSpelledOut := len(use.texts) > 0 || use.passed; isSpelledOut && !v.usedKept[key] {
 			v.addAbsent(state.InputVariable, name, v.hasLocalEnv)
 		}
 		return
@@ -151,10 +218,14 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 	in.Kind, in.Name, in.Digest = key.kind, name, from.digest
 
 	// Those who may apply the project can read Text, so it has only what the job shows.
-	isVisible := use.inText || (use.passed && !use.copied)
+	isVisible := slices.ContainsFunc(use.texts, c.shows) || (use.passed && !use.copied)
 	if v.stored[name] && !strings.Contains(job, use.value) {
 		isVisible = false
 	}
+	if isInPassword := !isVisible && len(use.texts) > 0; isInPassword && !secretMarker.MatchString(use.value) {
+		in.Private = true
+	}
+
 	in.Items = map[string]string{}
 	if !isVisible && use.value != "" && !isPlaceholder(use.value) {
 		in.Text, in.Items[identifier(name)] = placeholder(identifier(name)), v.reveal(use.value)
@@ -167,7 +238,7 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 	switch {
 	case from.file != "":
 		in.Source = v.nameOf(from.file)
-		in.Local, in.Ignored = v.tracking(from.file) != Tracked, v.tracking(from.file) == Ignored
+		v.locate(in, from.file)
 	case len(in.Items) > 0:
 		in.Local, in.Digest = !v.unattended, "" // a file may have repeated the secret
 	}

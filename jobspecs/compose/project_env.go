@@ -132,6 +132,7 @@ func (v *variables) addProjectEnv(env types.Mapping, file string, lookup func(st
 		return err
 	}
 	v.hasLocalEnv = v.hasLocalEnv || v.tracking(file) != Tracked
+	v.sharedFiles[v.nameOf(file)] = v.tracking(file) == Tracked || v.tracking(file) == Modified
 
 	from := source{file: file}
 	if len(sops.EnvCiphertexts(text)) > 0 {

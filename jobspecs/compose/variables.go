@@ -32,7 +32,8 @@ type variables struct {
 	ledger
 	uses        map[string]*variableUse
 	sources     map[string]source
-	hasLocalEnv bool // Git does not track one of the files with the project's variables
+	sharedFiles map[string]bool // the names of the files with the project's variables that Git tracks
+	hasLocalEnv bool            // there is another such file
 
 	decrypt   func(name string, text []byte) ([]byte, error)
 	encrypted map[string]bool // the placeholders whose values, or parts of them, were encrypted
@@ -50,7 +51,7 @@ type variables struct {
 func (in Input) newVariables() *variables {
 	return &variables{
 		ledger: in.newLedger(), uses: map[string]*variableUse{}, sources: map[string]source{},
-		apply: in.Apply, unset: map[string]bool{}, secrets: map[string]string{},
+		sharedFiles: map[string]bool{}, apply: in.Apply, unset: map[string]bool{}, secrets: map[string]string{},
 		expanded: map[string]bool{}, imported: map[[2]string]bool{}, paths: portablePaths{},
 		fromFile: map[[2]string]bool{}, inserted: map[string]string{},
 		encrypted: map[string]bool{}, missing: map[string]string{}, stored: map[string]bool{},
@@ -120,9 +121,10 @@ func (v *variables) hide(name, value string) string {
 func (v *variables) substitute(text string, values template.Mapping) (string, error) {
 	inserted, insertsStored := false, false
 	values = v.using(values)
+	var names []string
 	lookup := func(name string) (string, bool) {
 		value, found := values(name)
-		v.useOf(name).inText = true
+		names = append(names, name)
 		if value = v.hide(name, value); value != "" {
 			inserted, v.inserted[name] = true, value
 		}
@@ -139,6 +141,9 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 
 	out, err := template.SubstituteWithOptions(text, lookup, template.WithReplacementFunction(replace),
 		template.WithoutLogging)
+	for _, name := range names {
+		v.useOf(name).texts = append(v.useOf(name).texts, out)
+	}
 	if inserted {
 		v.expanded[out] = true
 	}

@@ -17,6 +17,8 @@ func componentName(t reflect.Type) string {
 	switch t {
 	case reflect.TypeFor[api.CSIVolume]():
 		return "ApiCSIVolume"
+	case reflect.TypeFor[api.Input]():
+		return "ApiInput"
 	case reflect.TypeFor[api.LogConfig]():
 		return "ApiLogConfig"
 	case reflect.TypeFor[api.ProbeResult]():

@@ -77,7 +77,7 @@ func (o *composeOptions) input(a *cli.App, found *inputs, paths []string) (compo
 		in.Environ = append(in.Environ, "COMPOSE_PROJECT_NAME="+o.name)
 	}
 
-	paths = expandDirectories(&in, paths)
+	paths = found.expandDirectories(&in, paths)
 	if found.piped[paths[0]] == nil {
 		in.Dir = filepath.Dir(paths[0])
 	}
@@ -104,7 +104,7 @@ func (in *inputs) composeSources(a *cli.App, paths []string) (files []compose.So
 }
 
 // expandDirectories replaces each directory with the files that Docker Compose reads there when none is specified.
-func expandDirectories(in *compose.Input, paths []string) (files []string) {
+func (in *inputs) expandDirectories(project *compose.Input, paths []string) (files []string) {
 	for _, path := range paths {
 		if !isDir(path) {
 			files = append(files, path)
@@ -112,14 +112,15 @@ func expandDirectories(in *compose.Input, paths []string) (files []string) {
 		}
 
 		listed := compose.Input{
-			Dir: path, Environ: in.Environ, EnvFiles: in.EnvFiles, Decrypt: in.Decrypt,
+			Dir: path, Environ: project.Environ, EnvFiles: project.EnvFiles, Decrypt: project.Decrypt,
+			Tracking: in.onlyTracked, NoLocal: in.onlyTracked != nil,
 		}.ListedFiles()
 		switch {
 		case len(listed) == 0:
 			listed = composeFilesIn(path)
-		case len(in.EnvFiles) == 0: // the first file may be in another directory, and then both .env files count
+		case len(project.EnvFiles) == 0: // the first file may be in another directory, and then both .env files count
 			both := []string{filepath.Join(filepath.Dir(listed[0]), ".env"), filepath.Join(path, ".env")}
-			in.EnvFiles = slices.DeleteFunc(slices.Compact(both), func(name string) bool { return !isFile(name) })
+			project.EnvFiles = slices.DeleteFunc(slices.Compact(both), func(name string) bool { return !isFile(name) })
 		}
 		files = append(files, listed...)
 	}

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/builder"
@@ -59,7 +60,7 @@ func (o *applyOptions) recordCheckout(ctx context.Context, release *state.Releas
 			return err
 		}
 	}
-	o.project.Inputs = append(o.project.Inputs, k.mountedInputs(o.project.Mounts, o.projectInput.Kept)...)
+	o.project.Inputs = append(o.project.Inputs, k.mountedInputs(o.project.Mounts, o.project.Inputs, o.projectInput.Kept)...)
 
 	for _, fill := range o.project.Fills {
 		if isCopy(fill.Volume) {
@@ -120,7 +121,7 @@ const maxUntracked = 100
 
 // mountedInputs returns the untracked files in read-only mounts, and tells the cluster which of the kept ones the
 // services still get.
-func (k checkout) mountedInputs(mounts []compose.Mount, kept []api.Input) (all []api.Input) {
+func (k checkout) mountedInputs(mounts []compose.Mount, given, kept []api.Input) (all []api.Input) {
 	mountOf := func(name string) int {
 		return slices.IndexFunc(mounts, func(m compose.Mount) bool {
 			return m.Follows && (m.Path == "." || strings.HasPrefix(name+"/", m.Path+"/"))
@@ -151,6 +152,13 @@ func (k checkout) mountedInputs(mounts []compose.Mount, kept []api.Input) (all [
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		in := files[name]
 		in.Kind, in.Name = state.InputFile, name
+
+		// The files of a directory may be the output of a build. A secret is compared by its value.
+		isMount := slices.ContainsFunc(mounts, func(m compose.Mount) bool { return m.Path == name })
+		isSecret := slices.ContainsFunc(given, func(secret api.Input) bool { return secret.Name == name })
+		if text := peek(inProject(k.dir, name)); in.Local && isMount && !isSecret && utf8.Valid(text) && text != nil {
+			in.Digest = fmt.Sprintf("%.8x", sha256.Sum256(text))
+		}
 		all = append(all, api.Input{Input: in})
 	}
 	return all

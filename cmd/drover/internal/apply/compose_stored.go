@@ -21,11 +21,14 @@ import (
 func (o *applyOptions) readProject(ctx context.Context, a *cli.App, found *inputs, paths []string) (
 	compose.Input, error,
 ) {
+	if o.noLocal && o.git == nil {
+		found.onlyTracked = trackingIn(ctx, paths[0])
+	}
 	in, err := o.compose.input(a, found, paths)
 	if err != nil {
 		return in, err
 	}
-	in.JobDir, in.Apply = in.Dir, true
+	in.JobDir, in.Apply, in.NamesFiles = in.Dir, true, !slices.ContainsFunc(paths, isDir)
 	if o.completeFromGit(a, &in); o.git == nil {
 		in.Tracking = trackingIn(ctx, in.Dir)
 	}
@@ -99,7 +102,7 @@ func (o *applyOptions) keepFileList(a *cli.App, found *inputs, in *compose.Input
 	}
 
 	if o.noLocal && o.git == nil {
-		isLocal := func(f compose.Source) bool { return in.Tracking(f.Name) != compose.Tracked }
+		isLocal := func(f compose.Source) bool { return in.Tracking(f.Name) > compose.Modified }
 		in.Files = append(in.Files[:1], slices.DeleteFunc(in.Files[1:], isLocal)...)
 	}
 	return nil
@@ -188,6 +191,9 @@ func trackingIn(ctx context.Context, dir string) func(path string) compose.Track
 			tracking = compose.Untracked
 		case succeeds(parent, "--literal-pathspecs", "ls-files", "--error-unmatch", name):
 			tracking = compose.Tracked
+			if !succeeds(parent, "--literal-pathspecs", "diff", "--quiet", "HEAD", "--", name) {
+				tracking = compose.Modified
+			}
 		case succeeds(parent, "check-ignore", "--quiet", name):
 			tracking = compose.Ignored
 		default:

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/textfile"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/jobspecs/kubernetes"
 	"github.com/drover-io/drover/jobspecs/sops"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
@@ -29,6 +30,8 @@ type inputs struct {
 
 	environ []string   // for Compose files
 	keys    *sops.Keys // for encrypted files
+
+	onlyTracked func(path string) compose.Tracking // set with --no-local
 }
 
 func addSkipFlag(cmd *cobra.Command, skip *[]string) {
