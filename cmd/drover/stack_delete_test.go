@@ -54,7 +54,7 @@ func TestStackDelete(t *testing.T) {
 		// Only an earlier version of this job uses the volume and the image.
 		h.pipe("{name: blog, volumes: {both: {external: true}}, services: {web: {image: '"+reused+
 			"', volumes: [both:/b]}}}", "apply -f -", 0, "")
-		h.pipe("{name: blog, services: {web: {image: "+kubeImage+"}}}", "apply -f -", 0, "")
+		h.pipe("{name: blog, services: {web: {image: "+kubeImage+"}}}", "apply -f - --prune", 0, "")
 		h.file("compose.yml", "{name: shop, services: {db: {image: "+kubeImage+", environment: {PASSWORD: $DB_PW}}}}")
 		h.pipe("", "apply -f $TMP/compose.yml --namespace staging", 0, "")
 

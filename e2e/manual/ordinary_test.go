@@ -20,6 +20,7 @@ var prepare = map[string]func(*machine){
 	"deploy-an-image.md":     func(m *machine) { importNginx(m, "1.27", "1.28") },
 	"health-checks.md":       provideNginx,
 	"ingress-middlewares.md": provideNginx,
+	"job-env.md":             runHello,
 	"job-files.md":           provideNginx,
 	"kubernetes-updates.md":  runMigration,
 }
