@@ -101,6 +101,7 @@ func (c *call) bindValues(snap *state.Snapshot, req *applyEnvelope, a appliedJSO
 		from.Project = release.Project
 	}
 	isRecorded := release != nil && stored != nil && !stored.Purge && snap.Release(stored).Project.Path != ""
+	from.AppliedLast = isRecorded && snap.Release(stored).Project.Path == from.Project.Path
 	if err := kept.Merge(a.Project.Inputs, from, isRecorded); err != nil {
 		return out, err
 	}

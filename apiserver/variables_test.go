@@ -56,7 +56,7 @@ func (fixtureSets) Variables() map[string]fixture {
 			body: func(*matrix) any { return api.Variable{Items: map[string]string{"a": "b"}} }},
 		"variable.env-file": {id: db, anyID: "the job need not exist",
 			body: func(*matrix) any { return api.Variable{Items: map[string]string{"a": "b"}} }},
-		"job.inputs": {id: jobID},
+		"job.inputs": {id: jobID, anyID: "a project that is new has no inputs"},
 		"job.env":    {id: jobID, unknown: api.CodeNotFound},
 		"job.env.set": {id: jobID, unknown: api.CodeNotFound, prepare: giveEnvFile,
 			body: func(*matrix) any { return api.EnvFileChange{Set: map[string]string{"A": "c"}} }},

@@ -328,6 +328,10 @@ func TestNewVariableComesFromAHolder(t *testing.T) {
 	owner.mustApply(cluster)
 	newCheckout(t, "compose.yml", next, ".env", "API_KEY=dev").wantRefusal(cluster, cause.LocalDiffers, "API_KEY")
 
+	public := &Kept{}
+	newCheckout(t, "compose.yml", service("")).mustApply(public)
+	newCheckout(t, "compose.yml", next, ".env", "API_KEY=dev").wantRefusal(public, cause.LocalDiffers, "API_KEY")
+
 	// A value from another shell does not lock the holder out.
 	pipeline := newCheckout(t, "compose.yml", next)
 	pipeline.shell = []string{"TAG=3"}

@@ -29,6 +29,8 @@ type Checkout struct {
 	Author  string
 	Project state.Project
 	Allow   api.Allow
+
+	AppliedLast bool // the stored version is from this directory
 }
 
 func (c Checkout) id() string {
@@ -147,7 +149,8 @@ func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 	return c.mayChange(stored) && (isSameSource || !isSecret)
 }
 
-// isAmongHolders reports whether the checkout holds one of the project's values, or none is held.
+// isAmongHolders reports whether the checkout holds one of the project's values. If none is held, it must
+// have made the last release.
 func (c Checkout) isAmongHolders(k *Kept) bool {
 	var holders []string
 	for _, in := range k.inputs {
@@ -155,7 +158,7 @@ func (c Checkout) isAmongHolders(k *Kept) bool {
 			holders = append(holders, in.Holders...)
 		}
 	}
-	return len(holders) == 0 || slices.Contains(holders, c.id())
+	return (len(holders) == 0 && c.AppliedLast) || slices.Contains(holders, c.id())
 }
 
 func refuseDiffering(differing []api.Input) error {
