@@ -88,24 +88,12 @@ func (c *call) bindValues(snap *state.Snapshot, req *applyEnvelope, a appliedJSO
 			"job %q would show a kept secret in a setting", job.ID)
 	}
 
-	kept, err := inputs.Load(snap, job.Namespace, job.ID, c.valueReader(snap, job.Namespace))
+	kept, isRecorded, err := c.mergeInputs(snap, job, a.Project, release, req.Allow)
 	if err != nil {
 		return out, err
 	}
-	if err := kept.Resolve(a.Project); err != nil {
-		return out, err
-	}
 
-	from, stored := inputs.Checkout{Author: c.author(), Allow: req.Allow}, snap.Job(job.Namespace, job.ID)
-	if release != nil {
-		from.Project = release.Project
-	}
-	isRecorded := release != nil && stored != nil && !stored.Purge && snap.Release(stored).Project.Path != ""
-	from.AppliedLast = isRecorded && snap.Release(stored).Project.Path == from.Project.Path
-	if err := kept.Merge(a.Project.Inputs, from, isRecorded); err != nil {
-		return out, err
-	}
-
+	stored := snap.Job(job.Namespace, job.ID)
 	store, project := c.valueStore(snap, job), &overrides.Project{Kept: kept, Values: a.Project.Values}
 	if out.warnings, err = overrides.Repeat(job, a.Submission, release, store, project); err != nil {
 		return out, err
@@ -129,6 +117,27 @@ func (c *call) bindValues(snap *state.Snapshot, req *applyEnvelope, a appliedJSO
 	}
 	out.writes, err = c.sealValues(snap, job, store)
 	return out, err
+}
+
+// mergeInputs resolves the references of a project, and returns its next inputs. It also reports whether the stored
+// version has a record of them.
+func (c *call) mergeInputs(snap *state.Snapshot, job *state.Job, project *api.ProjectValues, release *state.Release,
+	allow api.Allow,
+) (kept *inputs.Kept, isRecorded bool, err error) {
+	if kept, err = inputs.Load(snap, job.Namespace, job.ID, c.valueReader(snap, job.Namespace)); err != nil {
+		return nil, false, err
+	}
+	if err := kept.Resolve(project); err != nil {
+		return nil, false, err
+	}
+
+	from, stored := inputs.Checkout{Author: c.author(), Allow: allow}, snap.Job(job.Namespace, job.ID)
+	if release != nil {
+		from.Project = release.Project
+	}
+	isRecorded = release != nil && stored != nil && !stored.Purge && snap.Release(stored).Project.Path != ""
+	from.AppliedLast = isRecorded && snap.Release(stored).Project.Path == from.Project.Path
+	return kept, isRecorded, kept.Merge(project.Inputs, from, isRecorded)
 }
 
 // sealValues returns the commands that create the new variables of a store.

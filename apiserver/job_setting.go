@@ -70,7 +70,8 @@ func changeSetting(c *call, req *deploy.SettingChange) (*api.JobRegisterResponse
 
 	source, notes := storableSubmission(edited.Submission)
 	cmd := c.s.nextVersion(snap, old, job, source)
-	if cmd.Variables = values.writes; snap.Release(old).Overrides != "" {
+	cmd.Variables = values.writes
+	if snap.Release(old).Overrides != "" {
 		cmd.Jobs[0].Release = &release
 	}
 	return c.commitVersion(cmd, slices.Concat(edited.Warnings, described, notes))

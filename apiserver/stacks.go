@@ -71,9 +71,14 @@ type jobNotes struct {
 	volumeNodes map[string]string // in a dry run, where new volumes would be
 }
 
+func (req *applyEnvelope) hasPreview() bool {
+	p := req.Preview
+	return p.Stopped || p.Placement || len(p.Namespaces)+len(p.Policies) > 0
+}
+
 // parseApply parses and authorizes the jobs of an apply request.
 func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobNotes, err error) {
-	if p := req.Preview; p.Stopped || p.Placement || len(p.Namespaces)+len(p.Policies) > 0 {
+	if req.hasPreview() {
 		return cmd, nil, api.NewError(api.CodeInvalid, "remove it", "Preview is valid only when jobs are checked")
 	}
 
@@ -322,10 +327,8 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	c.index = snap.Index()
 	out := &api.ApplyCheckResponse{Errors: make([]string, len(req.Jobs)), Prerequisites: []state.Prerequisite{}}
-	for _, s := range req.Stops {
-		if err := c.checkNamespace(s.Namespace); err != nil {
-			return nil, err
-		}
+	if err := c.checkTouchedNamespaces(state.ApplyJobs{Stops: req.Stops}); err != nil {
+		return nil, err
 	}
 
 	if err := c.bindSecrets(snap, req); err != nil {

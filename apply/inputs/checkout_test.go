@@ -277,7 +277,8 @@ func TestPublicDefaultDoesNotReplaceAKeptValue(t *testing.T) {
 			clone.wantSame(cluster, want)
 
 			// An edit of a default that is no secret ends the value from a shell.
-			if clone.write("public.env", "DB_PASSWORD=other\nTAG=4"); from != "file" {
+			clone.write("public.env", "DB_PASSWORD=other\nTAG=4")
+			if from != "file" {
 				clone.wantValue(cluster, "app:4")
 			}
 			clone.wantValue(cluster, "sesame")

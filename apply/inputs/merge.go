@@ -78,19 +78,24 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 		return refuseDiffering(differing)
 	}
 
-	next := &Kept{inputs: merged}
+	k.replace(merged)
+	return nil
+}
+
+// replace stores inputs, and keeps the values of the others.
+func (k *Kept) replace(all []api.Input) {
+	next := &Kept{inputs: all}
 	for _, in := range k.inputs {
 		hasValues := in.Kind != state.InputCompose && in.Kind != state.InputFile
 		if hasValues && next.Find(in.Kind, in.Name) == nil {
-			merged = append(merged, in)
+			all = append(all, in)
 		}
 	}
-	slices.SortFunc(merged, func(a, b api.Input) int {
+
+	slices.SortFunc(all, func(a, b api.Input) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 	})
-
-	k.inputs = merged
-	return nil
+	k.inputs = all
 }
 
 // CheckUnrecorded takes the place of the holders for a project that has no record of its inputs yet. Only its last
@@ -123,7 +128,7 @@ func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 	switch {
 	case in.Absent, c.Allow.Secrets:
 		return true
-	case in.Kind == state.InputFile: // only a file that is mounted by itself has a digest
+	case in.Kind == state.InputFile: // only a file that is mounted alone has a digest
 		return stored == nil || !in.Local || in.Digest == "" || stored.Digest == "" || c.mayChange(stored)
 	case stored == nil && in.Kind == state.InputCompose: // an override file is read because it exists
 		return !in.Ignored
@@ -132,7 +137,11 @@ func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 	case stored.Absent:
 		return !in.Ignored || (c.mayChange(stored) && c.isAmongHolders(k))
 	}
+	return c.mayReplaceValue(stored, in)
+}
 
+// mayReplaceValue is mayReplace for a stored input that has contents.
+func (c Checkout) mayReplaceValue(stored *api.Input, in api.Input) bool {
 	isSecret, isSameSource := len(stored.Items) > 0, in.Source == stored.Source
 	isSameFile := isSameSource && (in.Source != "" || in.Kind != state.InputVariable)
 	switch {

@@ -127,7 +127,8 @@ func (s *Store) choose(secret *api.PlannedSecret, earlier []string, items map[st
 		}
 
 		// Before level 8, a project without x-drover added its passwords to one variable, and never removed any.
-		if before = maps.Clone(stored); strings.HasPrefix(p, "compose/") {
+		before = maps.Clone(stored)
+		if strings.HasPrefix(p, "compose/") {
 			maps.DeleteFunc(before, func(name, _ string) bool { _, isUsed := items[name]; return !isUsed })
 		}
 		if maps.Equal(before, items) {

@@ -192,7 +192,8 @@ func (t *task) put(p place, value *string) {
 		p.Block = assigned
 	}
 
-	if items := t.blocks[p.Block].items; value == nil {
+	items := t.blocks[p.Block].items
+	if value == nil {
 		delete(items, p.Name)
 	} else {
 		items[p.Name] = *value
@@ -252,7 +253,8 @@ func (j *Job) Save(store *inputs.Store, source *state.Submission) error {
 
 func (t *task) saveBlock(label string, store *inputs.Store, source *state.Submission) error {
 	b := t.blocks[label]
-	if delete(b.items, filler); len(b.items) == 0 {
+	delete(b.items, filler)
+	if len(b.items) == 0 {
 		b.items[filler] = ""
 	}
 	path, err := store.Path("task "+t.id, b.items)
@@ -279,7 +281,8 @@ func (t *task) saveAssigned(store *inputs.Store) error {
 	if maps.Equal(b.items, b.stored) {
 		return nil
 	}
-	if t.Templates = slices.DeleteFunc(t.Templates, belongsTo(assigned, "")); len(b.items) == 0 {
+	t.Templates = slices.DeleteFunc(t.Templates, belongsTo(assigned, ""))
+	if len(b.items) == 0 {
 		return nil
 	}
 
@@ -319,7 +322,8 @@ func (j *Job) Record(release *state.Release, store *inputs.Store) (err error) {
 		rows[fmt.Sprintf("%q", p)] = string(row)
 	}
 
-	if release.Overrides = ""; len(rows) > 0 {
+	release.Overrides = ""
+	if len(rows) > 0 {
 		release.Overrides, err = store.Path("`drover job env`", rows)
 	}
 	return err

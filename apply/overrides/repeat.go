@@ -88,7 +88,8 @@ func (j *Job) repeatItems(t *task, recorded []change, mayBeCopy bool) (names []s
 		if c.Task != t.id || c.Block == "" {
 			continue
 		}
-		if repeat(c); mayBeCopy && equal(t.item(c.place), c.Value) {
+		repeat(c)
+		if mayBeCopy && equal(t.item(c.place), c.Value) {
 			j.changes[c.place] = c
 		}
 	}

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -84,19 +85,23 @@ func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
 	return out
 }
 
+// targetOf returns the path of a config or a secret in its container.
+func targetOf(kind string, r types.FileReferenceConfig) string {
+	if kind != "secrets" {
+		return cmp.Or(r.Target, "/"+r.Source)
+	}
+
+	target := cmp.Or(r.Target, r.Source)
+	if !path.IsAbs(target) {
+		target = "/run/secrets/" + target
+	}
+	return target
+}
+
 // fileObject converts a config or a secret to an embedded file.
 func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig,
 	o types.FileObjectConfig) (embeddedFile, bool) {
-	f := embeddedFile{key: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true}
-	switch {
-	case f.target == "" && kind == "secrets":
-		f.target = r.Source
-	case f.target == "":
-		f.target = "/" + r.Source
-	}
-	if kind == "secrets" && !path.IsAbs(f.target) {
-		f.target = "/run/secrets/" + f.target
-	}
+	f := embeddedFile{key: kind, target: targetOf(kind, r), uid: r.UID, gid: r.GID, readOnly: true}
 	if r.Mode != nil {
 		f.perms = fmt.Sprintf("%04o", int64(*r.Mode))
 	}

@@ -214,10 +214,25 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 		return
 	}
 
-	in := &api.Input{Text: use.value, Private: v.stored[name] || use.copied, Ambiguous: use.differs || use.unset}
-	in.Kind, in.Name, in.Digest = key.kind, name, from.digest
+	in := c.maskedVariable(name, use, job)
+	in.Digest = from.digest
+	switch {
+	case from.file != "":
+		in.Source = v.nameOf(from.file)
+		v.locate(in, from.file)
+	case len(in.Items) > 0:
+		in.Local, in.Digest = !v.unattended, "" // a file may have repeated the secret
+	}
+	v.given[key] = in
+}
 
-	// Those who may apply the project can read Text, so it has only what the job shows.
+// maskedVariable returns the input for a variable. Those who may apply the project can read its Text, so that has only
+// what the job shows.
+func (c *converter) maskedVariable(name string, use *variableUse, job string) *api.Input {
+	v := c.variables
+	in := &api.Input{Text: use.value, Private: v.stored[name] || use.copied, Ambiguous: use.differs || use.unset}
+	in.Kind, in.Name = state.InputVariable, name
+
 	isVisible := slices.ContainsFunc(use.texts, c.shows) || (use.passed && !use.copied)
 	if v.stored[name] && !strings.Contains(job, use.value) {
 		isVisible = false
@@ -234,13 +249,5 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 			in.Items[m[1]] = v.reveal(m[0])
 		}
 	}
-
-	switch {
-	case from.file != "":
-		in.Source = v.nameOf(from.file)
-		v.locate(in, from.file)
-	case len(in.Items) > 0:
-		in.Local, in.Digest = !v.unattended, "" // a file may have repeated the secret
-	}
-	v.given[key] = in
+	return in
 }

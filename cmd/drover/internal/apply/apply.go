@@ -134,6 +134,11 @@ Exit codes:
 			return o.apply(cmd.Context(), a)
 		},
 	}
+	o.addFlags(cmd)
+	return cmd
+}
+
+func (o *applyOptions) addFlags(cmd *cobra.Command) {
 	o.file.AddFlags(cmd)
 	o.pin.AddFlags(cmd)
 	fs := cmd.Flags()
@@ -157,7 +162,6 @@ Exit codes:
 	o.build.addFlags(cmd)
 	addSkipFlag(cmd, &o.skip)
 	o.compose.addFlags(cmd)
-	return cmd
 }
 
 func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {

@@ -86,7 +86,8 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 			return nil, fmt.Errorf("all jobs of a stack must be in one namespace, but the files use several: %s",
 				strings.Join(cli.SortedKeys(namespaces), ", "))
 		}
-		if s.Namespace = jobs[0].Namespace; o.git != nil { // its files cannot choose another
+		s.Namespace = jobs[0].Namespace
+		if o.git != nil { // its files cannot choose another
 			s.Namespace = o.git.namespace
 		}
 	}
@@ -107,10 +108,12 @@ func (o *applyOptions) readSet(ctx context.Context, c *api.Client, files []jobFi
 		})
 
 		// The conversion depends on the version that it has read.
-		if applied := &s.Jobs[i]; j == o.projectJob {
+		applied := &s.Jobs[i]
+		if j == o.projectJob {
 			s.project, s.fills, s.mayFill = j, o.fills(), !o.projectInput.KeepCopies
 			applied.Project = o.projectValues()
-			if applied.JobModifyIndex = 0; o.storedProject != nil {
+			applied.JobModifyIndex = 0
+			if o.storedProject != nil {
 				applied.JobModifyIndex = o.storedProject.JobModifyIndex
 			}
 		}

@@ -82,7 +82,8 @@ func (o *applyOptions) buildProject(ctx context.Context, a *cli.App, files []job
 			b.Image = "" // an import with that name would replace the image of other jobs, in all namespaces
 		}
 	}
-	if assumeBuilds(builds, current); o.dryRun {
+	assumeBuilds(builds, current)
+	if o.dryRun {
 		printBuilds(a.Out, builds)
 		return nil
 	}

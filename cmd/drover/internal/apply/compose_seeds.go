@@ -60,7 +60,8 @@ func (o *applyOptions) recordCheckout(ctx context.Context, release *state.Releas
 			return err
 		}
 	}
-	o.project.Inputs = append(o.project.Inputs, k.mountedInputs(o.project.Mounts, o.project.Inputs, o.projectInput.Kept)...)
+	mounted := k.mountedInputs(o.project.Mounts, o.project.Inputs, o.projectInput.Kept)
+	o.project.Inputs = append(o.project.Inputs, mounted...)
 
 	for _, fill := range o.project.Fills {
 		if isCopy(fill.Volume) {
@@ -152,16 +153,28 @@ func (k checkout) mountedInputs(mounts []compose.Mount, given, kept []api.Input)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		in := files[name]
 		in.Kind, in.Name = state.InputFile, name
-
-		// The files of a directory may be the output of a build. A secret is compared by its value.
-		isMount := slices.ContainsFunc(mounts, func(m compose.Mount) bool { return m.Path == name })
-		isSecret := slices.ContainsFunc(given, func(secret api.Input) bool { return secret.Name == name })
-		if text := peek(inProject(k.dir, name)); in.Local && isMount && !isSecret && utf8.Valid(text) && text != nil {
-			in.Digest = fmt.Sprintf("%.8x", sha256.Sum256(text))
+		if in.Local {
+			in.Digest = k.mountDigest(name, mounts, given)
 		}
 		all = append(all, api.Input{Input: in})
 	}
 	return all
+}
+
+// mountDigest returns the digest of a text file that is a whole mount, or "". The files of a directory may be the
+// output of a build, and a secret is compared by its value.
+func (k checkout) mountDigest(name string, mounts []compose.Mount, given []api.Input) string {
+	isMount := slices.ContainsFunc(mounts, func(m compose.Mount) bool { return m.Path == name })
+	isSecret := slices.ContainsFunc(given, func(in api.Input) bool { return in.Name == name })
+	if !isMount || isSecret {
+		return ""
+	}
+
+	text := peek(inProject(k.dir, name))
+	if text == nil || !utf8.Valid(text) {
+		return ""
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }
 
 // list returns the output of `git ls-files`.

@@ -29,13 +29,15 @@ func (o *applyOptions) readProject(ctx context.Context, a *cli.App, found *input
 		return in, err
 	}
 	in.JobDir, in.Apply, in.NamesFiles = in.Dir, true, !slices.ContainsFunc(paths, isDir)
-	if o.completeFromGit(a, &in); o.git == nil {
+	o.completeFromGit(a, &in)
+	if o.git == nil {
 		in.Tracking = trackingIn(ctx, in.Dir)
 	}
 
 	// A file that is to be ignored may still name the project.
 	name := in.ProjectName()
-	if in.NoLocal = o.noLocal; in.ProjectName() != name {
+	in.NoLocal = o.noLocal
+	if in.ProjectName() != name {
 		in.Environ = append(in.Environ, "COMPOSE_PROJECT_NAME="+name)
 	}
 
