@@ -92,7 +92,7 @@ func (a *Agent) convertCompose(ctx context.Context, req *api.JobConvertRequest) 
 // convertManifests converts Kubernetes manifests submitted through the API.
 func convertManifests(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
 	c, err := apart.ConvertManifests(ctx, apart.ManifestRequest{Source: req.Manifests, Namespace: req.Namespace,
-		Skip: strings.Fields(req.Skip), DefaultCaps: containerd.DefaultCaps()})
+		Skip: strings.Fields(req.Skip), DefaultCaps: containerd.DefaultCaps(), Values: req.SecretValues})
 	if errors.Is(err, apart.ErrTooMuch) {
 		return nil, api.NewError(api.CodeInvalid, "run the manifests with `drover apply`",
 			"the agent cannot convert the input: %v", err)

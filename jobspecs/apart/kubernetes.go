@@ -16,10 +16,11 @@ type ManifestRequest struct {
 	Namespace   string   // of the objects that have none
 	Skip        []string // objects and fields to omit
 	DefaultCaps []string // Linux capabilities that nodes allow by default
+	Values      bool     // return the values of Secrets
 }
 
-// ManifestConversion is the result of converting manifests. Result is nil if and only if there are Errors. The items of
-// its variables are empty, so that the values of Secrets never leave the child process.
+// ManifestConversion is the result of converting manifests. Result is nil if and only if there are Errors. Unless the
+// request asks for them, the values of Secrets do not leave the child process, and the items of variables are empty.
 type ManifestConversion struct {
 	Result *kubernetes.Result
 	Errors kubernetes.Errors
@@ -51,7 +52,9 @@ func (r *ManifestRequest) convert(check jobspecs.Check) (c ManifestConversion) {
 
 	for _, v := range result.Variables {
 		for name := range v.Items {
-			v.Items[name] = ""
+			if !r.Values {
+				v.Items[name] = ""
+			}
 		}
 	}
 	return ManifestConversion{Result: result}
