@@ -53,7 +53,7 @@ func (m Members) Check(snap *state.Snapshot) (warnings []string, err error) {
 	return warnings, nil
 }
 
-// lacks reports whether a stored job runs, needs a file of its own, and has none.
+// lacks reports whether a stored job runs, needs a separate file, and has none.
 func (m Members) lacks(stored *state.Job) bool {
 	hasFile := slices.ContainsFunc(m.Jobs, func(j *state.Job) bool { return j.ID == stored.ID })
 	return !hasFile && !stored.Stop && stored.ParentID == "" && stored.ScheduleOf == ""

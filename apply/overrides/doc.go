@@ -2,7 +2,7 @@
 //
 // A change replaces the items of that name in the tasks' stored env files and passwords, so it also reaches the URLs
 // and commands that a Compose file inserts them into. Any other variable of a container is removed from the env block,
-// and comes from a secret block of its own. No value is ever written into the job.
+// and comes from a separate secret block. No value is ever written into the job.
 //
 // The release names an encrypted table of the changes. Each has the value that it replaced, and lasts for as long as
 // the submitted jobs have that value.
