@@ -192,17 +192,17 @@ func (g *groupDiff) standInSpec(d *jobDiff, s *slot) *groupSpec {
 	case g.mayRunOlder(d, s):
 		return g.olderSpec()
 
-	// The fallback must not start on the data of the version that has made way for an update, so that one returns.
-	case g.hasNewVersion() && s.onlySpec == nil && d.madeWay(s.incumbent()) && !d.runsVersion(s.incumbent(), d.job):
+	// The fallback must not start on the data of a version in between, so that one returns.
+	case g.hasNewVersion() && s.onlySpec == nil && s.incumbent() != nil && !d.runsVersion(s.incumbent(), d.job):
 		return g.incumbentSpec(d, s)
 	}
 	return nil
 }
 
-// madeWay reports whether an allocation, which may be nil, was stopped for a prepared successor that is not placed.
+// madeWay reports whether an allocation was stopped for a prepared successor that is not placed.
 func (d *jobDiff) madeWay(a *state.Alloc) bool {
 	succeeds := func(row *state.Preparation) bool { return row.Replaces == a.ID && row.Status.Ready }
-	return a != nil && a.TerminalDesired() && slices.ContainsFunc(d.preparations, succeeds)
+	return a.TerminalDesired() && slices.ContainsFunc(d.preparations, succeeds)
 }
 
 // stopUnstarted handles a slot of a failed deployment whose version has not started on its volume, but still might. The

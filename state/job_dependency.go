@@ -246,16 +246,11 @@ func (j *Job) OrderedDependencies(group string) (out []Dependency) {
 }
 
 // heldVersion returns a version that a group has an allocation of, or nil. The group is healed with it while its update
-// waits for a command, a snapshot, a restore, an ordered dependency or a preparation, fits on no node, or does not
-// advance.
+// cannot start. Below level 8, that must wait for a command, a snapshot, a restore, a dependency or a preparation.
 func (s *Snapshot) heldVersion(j *Job, g *TaskGroup, version uint64) *Job {
 	awaitsData := s.RestoreHolding(j) != nil || (j.Rollout != nil && j.Rollout.Unrestored)
-	held := awaitsData || j.Rollout.AwaitsBefore() || j.Rollout.AwaitsSnapshots()
-	if s.Level() >= feature.OlderVersionMoves {
-		r := j.Rollout
-		standsStill := r != nil && (r.Failed() || r.Status == RolloutPaused || r.canarying())
-		held = held || standsStill || !g.RollsOut()
-	}
+	held := s.Level() >= feature.OlderVersionMoves || awaitsData || j.Rollout.AwaitsBefore() ||
+		j.Rollout.AwaitsSnapshots()
 	if !held && !hasOrder(j.Dependencies(g)) && len(s.Preparations(j)) == 0 {
 		return nil
 	}

@@ -81,6 +81,16 @@ func TestLongHistories(t *testing.T) {
 	}
 }
 
+// The stable version must not start on the volume, and the newest one fits nowhere.
+func TestUnprovenVersionIsHealedBeforeTheDeadline(t *testing.T) {
+	trace := replayNamed(t, "database/full update@3 update-too-large@1 crash").trace.String()
+	_, afterCrash, _ := strings.Cut(trace, "EVENT crash")
+	beforeDeadline, _, _ := strings.Cut(afterCrash, "deployment failed")
+	if !strings.Contains(beforeDeadline, "v1 on a: ready") {
+		t.Error(trace)
+	}
+}
+
 func TestReplay(t *testing.T) {
 	o := replayNamed(t, cmp.Or(*historyFlag, "one/spare update@1 update"))
 	t.Log("\n" + o.trace.String())
