@@ -18,7 +18,7 @@ func SameWork(a, b *Job, group string) bool {
 // tasks may reserve other amounts of CPU and memory.
 func Resizable(from, to *Job, group string) bool {
 	before, after := from.Group(group), to.Group(group)
-	if before == nil || after == nil || len(before.Tasks) != len(after.Tasks) {
+	if before == nil || after == nil || !sameImages(before, after) {
 		return false
 	}
 	resized := restartFieldsOf(from, before)
@@ -35,6 +35,16 @@ func Resizable(from, to *Job, group string) bool {
 		r.MemoryMB, r.MemoryMaxMB = want.MemoryMB, want.MemoryMaxMB
 	}
 	return sameJSON(resized, restartFieldsOf(to, after))
+}
+
+// sameImages reports whether two groups have as many tasks, with the same images. Most updates change an image, so this
+// spares most comparisons their encoding.
+func sameImages(a, b *TaskGroup) bool {
+	return slices.EqualFunc(a.Tasks, b.Tasks, func(x, y Task) bool {
+		first, _ := x.Config["image"].(string)
+		second, _ := y.Config["image"].(string)
+		return first == second
+	})
 }
 
 // RestartsToResize returns why a task of the job cannot be resized while it runs, or "". The result is part of the

@@ -11,7 +11,7 @@ import (
 func sameTasks(a, b *Job, group string) bool {
 	ga, gb := a.Group(group), b.Group(group)
 	switch {
-	case ga == nil || gb == nil:
+	case ga == nil || gb == nil || !sameImages(ga, gb):
 		return false
 	case ga.Pod == nil && gb.Pod == nil:
 		return sameJSON(restartFieldsOf(a, ga), restartFieldsOf(b, gb))
