@@ -131,7 +131,8 @@ func (c *call) mergeInputs(snap *state.Snapshot, job *state.Job, project *api.Pr
 		return nil, false, err
 	}
 
-	from, stored := inputs.Checkout{Author: c.author(), Allow: allow}, snap.Job(job.Namespace, job.ID)
+	stored := snap.Job(job.Namespace, job.ID)
+	from := inputs.Checkout{Author: c.author(), Allow: allow, IsPipeline: c.grant.IsPipeline()}
 	if release != nil {
 		from.Project = release.Project
 	}

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -22,6 +23,7 @@ type Rights struct {
 	noImages     bool // a policy denies access to images
 	nomad        bool // a policy has Nomad's semantics
 	droverMounts bool // a policy with Drover's semantics has host_volume rules
+	pipeline     bool // a policy is state.PolicyCI, for all namespaces or for one
 }
 
 type capabilities map[api.Capability]bool
@@ -36,6 +38,9 @@ type namespaceRights struct {
 
 // AllRights returns rights that grant every permission.
 func AllRights() *Rights { return &Rights{all: true} }
+
+// IsPipeline reports whether the rights were granted to a CI pipeline.
+func (r *Rights) IsPipeline() bool { return r.pipeline }
 
 // RightsOf returns the rights that policies grant together.
 func RightsOf(policies ...*state.ACLPolicy) *Rights { return compile(slices.Values(policies)) }
@@ -114,6 +119,9 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 		if p.Name == PolicyManagement {
 			return AllRights()
 		}
+		unscoped, _, _ := strings.Cut(p.Name, "@")
+		r.pipeline = r.pipeline || unscoped == state.PolicyCI
+
 		p = p.WithNodeExec()
 		for _, area := range areas(p) {
 			for c, needs := range area.required {

@@ -28,6 +28,7 @@ type checkout struct {
 	modified bool // its committed env files have changes
 	noLocal  bool
 	fromGit  bool
+	pipeline bool
 	allow    api.Allow
 }
 
@@ -98,7 +99,7 @@ func (c *checkout) apply(cluster *Kept) (deployed, error) {
 	if err := cluster.Resolve(request); err != nil {
 		return deployed{}, err
 	}
-	from := Checkout{Project: state.Project{Path: c.dir}, Allow: c.allow}
+	from := Checkout{Project: state.Project{Path: c.dir}, Allow: c.allow, IsPipeline: c.pipeline}
 	return deployed{string(r.Job), r.Values}, cluster.Merge(request.Inputs, from, len(cluster.inputs) > 0)
 }
 
@@ -338,6 +339,56 @@ func TestNewVariableComesFromAHolder(t *testing.T) {
 	pipeline.shell = []string{"TAG=3"}
 	pipeline.wantValue(cluster, "app:3")
 	owner.wantValue(cluster, "app:2")
+}
+
+func TestColleaguesShellIsNoEdit(t *testing.T) {
+	// The value of DB_HOST is also the name of an image.
+	project := service("environment: ['DB_HOST=${DB_HOST:-db}', DB_PASSWORD, API_KEY]") + "  cache: {image: redis}"
+	for from, prepare := range map[string]func(owner *checkout){
+		"a file":    func(owner *checkout) { owner.write(".env", "DB_PASSWORD=sesame\nDB_HOST=live") },
+		"the shell": func(owner *checkout) { owner.shell = []string{"DB_HOST=live"} },
+		"a default": func(*checkout) {},
+	} {
+		t.Run(from, func(t *testing.T) {
+			cluster := &Kept{}
+			owner, colleague := newCheckout(t, "compose.yml", project), newCheckout(t, "compose.yml", project)
+			owner.write(".env", "DB_PASSWORD=sesame")
+			prepare(owner)
+			owner.mustApply(cluster)
+
+			for _, exported := range []string{"DB_HOST=redis", "API_KEY=dev", "COMPOSE_PROFILES=dev"} {
+				name, _, _ := strings.Cut(exported, "=")
+				colleague.shell = []string{exported}
+				colleague.wantRefusal(cluster, cause.LocalDiffers, "the shell ("+name+")")
+			}
+			colleague.shell = []string{"TAG=2"}
+			colleague.wantValue(cluster, "app:2")
+
+			owner.shell = []string{"DB_HOST=moved"}
+			owner.wantValue(cluster, "moved")
+
+			// Each run of a pipeline has another directory, and none takes the value from its holder.
+			for run := range maxHolders + 1 {
+				pipeline := newCheckout(t, "compose.yml", project)
+				pipeline.pipeline, pipeline.shell = true, []string{fmt.Sprint("DB_HOST=run", run)}
+				pipeline.wantValue(cluster, fmt.Sprint("run", run))
+			}
+			owner.wantValue(cluster, "moved")
+		})
+	}
+}
+
+func TestRecordTellsWhichAbsentVariablesASettingShows(t *testing.T) {
+	project := "x-env: &env {A: '${SHARED:-}'}\n" + service("environment: {<<: *env, HOST: '${HOST:-a}', B: $HOOK}\n"+
+		"    hostname: ${HOST:-a}")
+	cluster := &Kept{}
+	newCheckout(t, "compose.yml", project).mustApply(cluster)
+
+	for name, want := range map[string]bool{"TAG": true, "HOST": true, "SHARED": false, "HOOK": false} {
+		if got := cluster.Find(state.InputVariable, name).InSetting; got != want {
+			t.Errorf("%s: InSetting is %t", name, got)
+		}
+	}
 }
 
 func TestMountedFileFollowsItsHolder(t *testing.T) {

@@ -31,6 +31,7 @@ type Checkout struct {
 	Allow   api.Allow
 
 	AppliedLast bool // the stored version is from this directory
+	IsPipeline  bool // its shell is not that of a developer
 }
 
 func (c Checkout) id() string {
@@ -61,11 +62,12 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 		}
 
 		in.Holders, in.Override = nil, nil
+		in.Local = in.Local && !(from.IsPipeline && isPlainShellValue(in))
 		if stored != nil && isSame(in, *stored) {
 			in.Holders, in.Override = stored.Holders, stored.Override
 		} else if isRecorded && !from.mayReplace(k, stored, in) {
 			differing = append(differing, in)
-		} else if stored != nil && isPlainShellValue(in) { // its holders may still apply their files
+		} else if stored != nil && isPlainShellValue(in) && !in.Local { // its holders may still apply their files
 			in.Holders = stored.Holders
 		}
 
@@ -119,9 +121,11 @@ func isDeletedLine(in, stored api.Input) bool {
 	return in.Source != "" && in.Source == stored.Source && !stored.Local && len(stored.Items) == 0
 }
 
-func isPlainShellValue(in api.Input) bool {
-	return in.Kind == state.InputVariable && in.Source == "" && !in.Absent && len(in.Items) == 0
+func isFromShell(in api.Input) bool {
+	return in.Kind == state.InputVariable && in.Source == "" && !in.Absent
 }
+
+func isPlainShellValue(in api.Input) bool { return isFromShell(in) && len(in.Items) == 0 }
 
 // mayReplace reports whether an input is an edit of the stored one, which is nil or has other contents.
 func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
@@ -130,6 +134,8 @@ func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 		return true
 	case in.Kind == state.InputFile: // only a file that is mounted alone has a digest
 		return stored == nil || !in.Local || in.Digest == "" || stored.Digest == "" || c.mayChange(stored)
+	case isFromShell(in) && (stored == nil || len(stored.Items) == 0):
+		return c.mayExport(k, stored, in)
 	case stored == nil && in.Kind == state.InputCompose: // an override file is read because it exists
 		return !in.Ignored
 	case stored == nil:
@@ -140,13 +146,24 @@ func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 	return c.mayReplaceValue(stored, in)
 }
 
+// mayExport is mayReplace for a variable of the shell that replaces no secret.
+func (c Checkout) mayExport(k *Kept, stored *api.Input, in api.Input) bool {
+	switch {
+	case !in.Local, c.IsPipeline:
+		return true
+	case stored != nil && stored.Local && !stored.Absent:
+		return c.mayChange(stored)
+	}
+	return c.isAmongHolders(k)
+}
+
 // mayReplaceValue is mayReplace for a stored input that has contents.
 func (c Checkout) mayReplaceValue(stored *api.Input, in api.Input) bool {
 	isSecret, isSameSource := len(stored.Items) > 0, in.Source == stored.Source
 	isSameFile := isSameSource && (in.Source != "" || in.Kind != state.InputVariable)
 	switch {
 	case isPlainShellValue(in): // a pipeline sets a secret that it lacks to an empty value
-		return !isSecret || c.mayChange(stored)
+		return c.mayChange(stored)
 	case !in.Local: // a committed file may be the example that the secrets were typed into
 		isExample := isSecret && stored.Local && !stored.Ignored && isSameFile && in.Digest == ""
 		return !isExample || c.mayChange(stored)
@@ -175,6 +192,9 @@ func refuseDiffering(differing []api.Input) error {
 	switch first := differing[0]; {
 	case first.Kind == state.InputFile:
 		hint = "to keep the project's file, move yours away; to replace it, add --update-secrets"
+	case slices.ContainsFunc(differing, func(in api.Input) bool { return in.Local && isPlainShellValue(in) }):
+		hint = "to keep the project's values, unset those of the shell and add --no-local; to replace them with " +
+			"yours, add --update-secrets"
 	case !first.Local:
 		return refusal(cause.LocalDiffers, "to keep them, unset those variables, or remove the file from Git and from "+
 			"this checkout; to replace them, add --update-secrets",

@@ -181,7 +181,7 @@ func (e *edit) setInput(name, value string, old *string) bool {
 	switch isSecret := passwordName.MatchString(name) || urlPassword.MatchString(value); {
 	case in == nil, len(in.Items) > 0:
 		return false
-	case in.Absent && isSecret:
+	case in.Absent && (isSecret || !in.InSetting):
 		in.Absent, in.Text, in.Items = false, inputs.Placeholder(name), map[string]string{name: value}
 	case in.Absent:
 		in.Absent, in.Text = false, value

@@ -36,7 +36,9 @@ func project(t *testing.T) (*Job, *inputs.Kept) {
 		variable("QUEUE", "mq://u:"+inputs.Placeholder("QUEUE")+"@mq", password),
 		variable("TAG", "1", nil), variable("TOKEN", "", nil),
 		variable("CERT", inputs.Placeholder("CERT"), map[string]string{"CERT": "pem"}),
-		{Input: state.Input{Kind: state.InputVariable, Name: "SALT", Absent: true}},
+		{Input: state.Input{Kind: state.InputVariable, Name: "SALT", Absent: true, InSetting: true}},
+		{Input: state.Input{Kind: state.InputVariable, Name: "WEBHOOK", Absent: true}},
+		{Input: state.Input{Kind: state.InputVariable, Name: "PORT", Absent: true, InSetting: true}},
 		{Input: state.Input{Kind: state.InputEnvFile, Name: "extra.env"}, Items: map[string]string{"A": "1"}},
 	}, inputs.Checkout{}, false)
 	if err != nil {
@@ -63,7 +65,7 @@ func TestRefusedChanges(t *testing.T) {
 
 func TestChangesOfKeptInputs(t *testing.T) {
 	j, kept := project(t)
-	set := map[string]string{"TAG": "2", "TOKEN": "sesame", "SALT": "sesame"}
+	set := map[string]string{"TAG": "2", "TOKEN": "sesame", "SALT": "sesame", "WEBHOOK": "sesame", "PORT": "81"}
 	if _, err := j.Change(api.EnvFileChange{Set: set, Unset: []string{"extra.env"}}, kept); err != nil {
 		t.Fatal(err)
 	}
@@ -73,6 +75,9 @@ func TestChangesOfKeptInputs(t *testing.T) {
 	}
 	if got := inputs.Value(*keptVariable(kept, "SALT")); got != "sesame" {
 		t.Errorf("got %q for SALT, want its new value", got)
+	}
+	if got := keptVariable(kept, "PORT").Text; got != "81" {
+		t.Errorf("got %q for PORT, want a value that a setting can show", got)
 	}
 	if !kept.Find(state.InputEnvFile, "extra.env").Absent {
 		t.Error("the env file is still kept")

@@ -186,3 +186,21 @@ func TestCloneKeepsReadOnlyMountsThatItLacks(t *testing.T) {
 		h.pipe("", "apply -f $TMP/clone --no-local", 0, "unchanged")
 	})
 }
+
+func TestOnlyAPipelinesShellEditsAProjectFromAClone(t *testing.T) {
+	need.Program(t, "git")
+	t.Setenv("SHOP_DATABASE", "live")
+	aloneInVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t, withSimulatedContainers).ready()
+		h.pipe("name: app:1", "image import -", 0, "Imported")
+		h.inTemp("mkdir shop; cd shop\n" + writeShop("environment: [SHOP_DATABASE]") +
+			"git init -q; commit .; git clone -q . ../clone")
+		h.pipe("", "apply -f $TMP/shop", 0, "")
+
+		t.Setenv("SHOP_DATABASE", "other")
+		pipeline := h.secretFor("--policy", "ci@default")
+		h.asDeveloper().pipe("", "apply -f $TMP/clone", 1, "the shell (SHOP_DATABASE)")
+		h.pipe("", "apply -f $TMP/clone "+pipeline, 0, "")
+		h.pipe("", "job inspect shop", 0, `"other"`)
+	})
+}

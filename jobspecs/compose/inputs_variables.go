@@ -26,6 +26,9 @@ type variableUse struct {
 	texts      []string // the values of the Compose files that it is inserted into
 	passed     bool     // the key environment passes it on
 	copied     bool     // a service gets its whole value as a secret
+
+	inEnvironment int  // how many of texts are values of the key environment
+	inImage       bool // one is the name of an image
 }
 
 // isOfMachine reports whether a variable describes a checkout or its user, so that it is not kept.
@@ -204,12 +207,13 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 		return
 	case !use.set && v.isRemoved(kept):
 		v.addAbsent(state.InputVariable, name, false)
-		v.given[key].Source = kept.Source
+		v.given[key].Source, v.given[key].InSetting = kept.Source, len(use.texts) > use.inEnvironment
 		return
 	case !use.set:
 		// The name of what an env file refers to may be a part of a password.
 		if isSpelledOut := len(use.texts) > 0 || use.passed; isSpelledOut && !v.usedKept[key] {
 			v.addAbsent(state.InputVariable, name, v.hasLocalEnv)
+			v.given[key].InSetting = len(use.texts) > use.inEnvironment
 		}
 		return
 	}
@@ -222,6 +226,8 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 		v.locate(in, from.file)
 	case len(in.Items) > 0:
 		in.Local, in.Digest = !v.unattended, "" // a file may have repeated the secret
+	default: // TAG=2 is how everybody chooses a release, but another variable may be exported for development
+		in.Local = !v.unattended && !use.inImage
 	}
 	v.given[key] = in
 }

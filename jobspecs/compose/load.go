@@ -60,6 +60,7 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 			v.paths.add(dir, env, text, value)
 			return value, err
 		}
+		v.recordKeys(o.Interpolate.TypeCastMapping)
 		o.SetProjectName(loader.NormalizeProjectName(filepath.Base(dir)), false)
 		if name := env["COMPOSE_PROJECT_NAME"]; name != "" {
 			o.SetProjectName(name, true)

@@ -31,6 +31,7 @@ type variables struct {
 
 	ledger
 	uses        map[string]*variableUse
+	substituted []string // the variables of the last text that substitute has read
 	sources     map[string]source
 	sharedFiles map[string]bool // the names of the files with the project's variables that Git tracks
 	hasLocalEnv bool            // there is another such file
@@ -121,10 +122,10 @@ func (v *variables) hide(name, value string) string {
 func (v *variables) substitute(text string, values template.Mapping) (string, error) {
 	inserted, insertsStored := false, false
 	values = v.using(values)
-	var names []string
+	v.substituted = nil
 	lookup := func(name string) (string, bool) {
 		value, found := values(name)
-		names = append(names, name)
+		v.substituted = append(v.substituted, name)
 		if value = v.hide(name, value); value != "" {
 			inserted, v.inserted[name] = true, value
 		}
@@ -141,7 +142,7 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 
 	out, err := template.SubstituteWithOptions(text, lookup, template.WithReplacementFunction(replace),
 		template.WithoutLogging)
-	for _, name := range names {
+	for _, name := range v.substituted {
 		v.useOf(name).texts = append(v.useOf(name).texts, out)
 	}
 	if inserted {
