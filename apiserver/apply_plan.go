@@ -37,11 +37,10 @@ func (c *call) decideApply(req *applyEnvelope, dryRun bool) (d decidedApply, err
 	return d, c.schedule(&d, req.Allow, dryRun)
 }
 
+// isProject reports whether a job is a Compose project, or replaces one.
 func isProject(snap *state.Snapshot, a state.AppliedJob) bool {
-	if a.Release != nil {
-		return a.Release.Origin == state.FromCompose
-	}
-	return origin.Record(snap, a.Job, nil).Origin == state.FromCompose
+	isGiven := a.Release != nil && a.Release.Origin == state.FromCompose
+	return isGiven || origin.Record(snap, a.Job, nil).Origin == state.FromCompose
 }
 
 // schedule sets d.views, and judges the projects by them. The apply of other jobs does not wait for the scheduler.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,11 +12,13 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/git/gitapply"
 	"github.com/drover-io/drover/cmd/drover/internal/apply"
 	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 )
 
@@ -33,9 +34,12 @@ type refusalCase struct {
 	flags string // of the refused apply; by default, --stack shop
 	lift  string // the further flags that make it succeed, if any do
 
-	runs     bool // the refusal needs a running service
-	inJob    bool // the job alone shows the edit, so that it is refused from the job editor and `job run` too
-	notInGit bool // no commit can make the edit
+	runs    bool // the refusal needs a running service
+	inJob   bool // the job alone shows the edit, so that it is refused from the job editor and `job run` too
+	cordons bool // before the edit, a second node joins and the first becomes ineligible
+
+	// isLocal is set if the edit is in the checkout's untracked files. Git has none, and must change nothing.
+	isLocal bool
 }
 
 // writeFile returns a script that writes a file.
@@ -104,7 +108,7 @@ func refusalCases(t *testing.T) map[string]refusalCase {
 		},
 		"colleague's .env": {
 			cause: cause.LocalDiffers, want: ".env (PW)", flags: "--stack shop --prune", lift: "--update-secrets",
-			before: secret + password, after: "echo PW=sesame2 >.env", notInGit: true,
+			before: secret + password, after: "echo PW=sesame2 >.env", isLocal: true,
 		},
 		"Secret": {
 			cause: cause.SecretDiffers, want: "differs from its Secret", lift: "--update-secrets",
@@ -116,15 +120,20 @@ func refusalCases(t *testing.T) map[string]refusalCase {
 			after: writeShop("env_file: app.env") + writeFile("app.env", sopsSample(t, "one.env")),
 		},
 		"more memory": {
-			cause: cause.DoesNotFit, want: "would fit on no node", runs: true,
+			cause: cause.DoesNotFit, want: "would fit on no node", runs: true, inJob: true,
 			before: writeShop("volumes: [data:/d]"), after: writeShop("volumes: [data:/d], mem_limit: 900g"),
+		},
+		"move": {
+			cause: cause.Moves, want: "from node n1 to n2", lift: "--allow-moves",
+			runs: true, cordons: true, inJob: true,
+			before: writeShop("ports: ['8099:80']"), after: writeShop("ports: ['8099:80'], user: app"),
 		},
 		"job of another stack": {
 			cause: cause.OtherProject, want: `belongs to stack "shop"`, flags: "--stack blog",
-			before: writeFile("a.hcl", plainJob("a")),
+			before: writeFile("all.yaml", workload),
 		},
 		"pruning without a stack": {
-			cause: cause.OutsideStack, want: "would stop a", flags: "--prune", notInGit: true,
+			cause: cause.OutsideStack, want: "would stop a", flags: "--prune",
 			before: writeFile("a.hcl", plainJob("a")), after: writeFile("a.hcl", plainJob("b")),
 		},
 	}
@@ -134,13 +143,19 @@ func TestEveryClientGetsTheSameRefusal(t *testing.T) {
 	need.Program(t, "git")
 	for name, c := range refusalCases(t) {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				simulatesContainers := func(cfg *config.Config) { cfg.Drivers.Enabled = []string{"containerd"} }
-				c.run(newStoryCluster(t, simulatesContainers).ready())
-			})
+			run := func(t *testing.T) { c.run(newStoryCluster(t, withSimulatedContainers).ready()) }
+			if !c.cordons {
+				inVirtualTime(t, run)
+				return
+			}
+
+			t.Parallel()
+			run(t) // in virtual time, a story has only one host
 		})
 	}
 }
+
+func withSimulatedContainers(cfg *config.Config) { cfg.Drivers.Enabled = []string{"containerd"} }
 
 func (c refusalCase) run(h *storyCluster) {
 	h.pipe("name: app:1", "image import -", 0, "Imported")
@@ -156,6 +171,10 @@ func (c refusalCase) run(h *storyCluster) {
 		first += " --wait"
 	}
 	h.pipe("", first, 0, "")
+	if c.cordons {
+		h.joinWorker(withSimulatedContainers)
+		h.must("node", "eligibility", "--disable", "n1")
+	}
 
 	stored := func() string {
 		return h.must("job", "list", "-t", "{{range .}}{{.ID}}:{{.JobModifyIndex}} {{end}}") +
@@ -185,45 +204,46 @@ func (c refusalCase) run(h *storyCluster) {
 		check(path, e.Cause, e.Message)
 	}
 
-	if !c.notInGit {
-		res := h.applyClone(strings.Fields(flags))
-		check("Git", res.Cause, res.Error)
+	if words := strings.Fields(flags); words[0] == "--stack" { // Git and the web UI cannot prune without a stack
+		seen.pasteClone(words[1], check)
+
+		if c.isLocal {
+			h.inTemp("git -C clone clean -fxq")
+		}
+		if res := h.applyClone(words); !c.isLocal {
+			check("Git", res.Cause, res.Error)
+		} else if after := stored(); res.Error != "" || after != before {
+			h.t.Errorf("Git: got %q, and the cluster went from %q to %q", res.Error, before, after)
+		}
 	}
 	if c.inJob {
-		checkJobAlone(h, seen, request, check)
+		seen.editJob(request, c.lift, check)
+	}
+	if c.isLocal {
+		h.inTemp("cd clone\n" + c.after)
 	}
 	if c.lift != "" {
 		h.pipe("", command+" "+c.lift, 0, "")
 	}
 }
 
-// checkJobAlone submits the job of an apply request as the web UI's editor does, and with `job plan` and `job run`.
-func checkJobAlone(h *storyCluster, seen *refusalWatcher, request []byte, check func(string, cause.Code, string)) {
-	var applied api.ApplyRequest
-	if err := json.Unmarshal(request, &applied); err != nil {
+// joinWorker starts the agent of a second node, n2.
+func (h *storyCluster) joinWorker(edit func(*config.Config)) {
+	invited, err := h.api.Invite(h.t.Context(), &api.InvitationRequest{Role: state.RoleWorker})
+	if err != nil {
 		h.t.Fatal(err)
 	}
 
-	index := applied.Jobs[0].JobModifyIndex
-	job, _ := json.Marshal(applied.Jobs[0].Job) // it was decoded from JSON
-	for path, body := range map[string]string{
-		"/v1/job/shop/plan": fmt.Sprintf(`{"Job": %s}`, job),
-		"/v1/jobs":          fmt.Sprintf(`{"Job": %s, "EnforceIndex": true, "JobModifyIndex": %d}`, job, index),
-	} {
-		e := seen.put(path+"?namespace=default", []byte(body))
-		check(path, e.Cause, e.Message)
-	}
+	cfg := config.Dev()
+	cfg.Name, cfg.DataDir, cfg.Ports = "n2", h.t.TempDir(), freePorts(h.t)
+	cfg.Server, cfg.ConsulCatalog.Enabled = config.Default().Server, false
+	edit(&cfg)
 
-	file := h.file("job.json", fmt.Sprintf(`{"Job": %s}`, job))
-	for command, code := range map[string]int{"job plan": 255, "job run --detach": 1} {
-		x := h.pipe("", command+" "+file+" --address "+seen.url, code, "--prune")
-		check(command, seen.take().Cause, x.all())
+	worker := &storyCluster{t: h.t}
+	if err := worker.start(cfg, &agent.Membership{Token: invited.Token, Servers: []string{invited.Server}}); err != nil {
+		h.t.Fatal(err)
 	}
-
-	x := h.runIn(h.t.Context(), "", "job", "plan", "--prune", file)
-	if !strings.Contains(x.all(), "To apply this plan") {
-		h.t.Errorf("job plan --prune: got %s", x.all())
-	}
+	h.waitOutput("node status n2", 0, "ready")
 }
 
 // applyClone applies the directory clone like a commit of a followed stack. flags starts with --stack NAME.
