@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/inputs"
 	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/jobspecs/credentials"
 	"github.com/drover-io/drover/jobspecs/templates"
 	"github.com/drover-io/drover/state"
 )
@@ -160,7 +161,7 @@ func (e *edit) isPart(name string) bool {
 
 	// Without a record, only the job can tell.
 	ref := passwordReference(name)
-	isWhole := passwordName.MatchString(name)
+	isWhole := credentials.IsName(name)
 	for _, t := range e.tasks {
 		if own := t.Env[name]; own != ref && strings.Contains(own, ref) {
 			return true
@@ -178,7 +179,7 @@ func passwordReference(item string) string {
 // the project has such a variable.
 func (e *edit) setInput(name, value string, old *string) bool {
 	in := e.kept.Find(state.InputVariable, name)
-	switch isSecret := passwordName.MatchString(name) || urlPassword.MatchString(value); {
+	switch isSecret := credentials.Has(name, value); {
 	case in == nil, len(in.Items) > 0:
 		return false
 	case in.Absent && (isSecret || !in.InSetting):

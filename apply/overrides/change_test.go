@@ -34,11 +34,11 @@ func project(t *testing.T) (*Job, *inputs.Kept) {
 	kept := &inputs.Kept{}
 	err = kept.Merge([]api.Input{
 		variable("QUEUE", "mq://u:"+inputs.Placeholder("QUEUE")+"@mq", password),
-		variable("TAG", "1", nil), variable("TOKEN", "", nil),
+		variable("TAG", "1", nil), variable("TOKEN", "", nil), variable("DB", "", nil),
 		variable("CERT", inputs.Placeholder("CERT"), map[string]string{"CERT": "pem"}),
 		{Input: state.Input{Kind: state.InputVariable, Name: "SALT", Absent: true, InSetting: true}},
 		{Input: state.Input{Kind: state.InputVariable, Name: "WEBHOOK", Absent: true}},
-		{Input: state.Input{Kind: state.InputVariable, Name: "PORT", Absent: true, InSetting: true}},
+		{Input: state.Input{Kind: state.InputVariable, Name: "KEYCLOAK_TAG", Absent: true, InSetting: true}},
 		{Input: state.Input{Kind: state.InputEnvFile, Name: "extra.env"}, Items: map[string]string{"A": "1"}},
 	}, inputs.Checkout{}, false)
 	if err != nil {
@@ -55,6 +55,7 @@ func TestRefusedChanges(t *testing.T) {
 		"both set and unset":           {Set: set("TOKEN"), Unset: []string{"TOKEN"}},
 		"QUEUE in another setting too": {Set: set("QUEUE")},
 		"uses CERT only as a file":     {Set: set("CERT")},
+		"uses DB only as a file":       {Set: map[string]string{"DB": "password=new"}}, // an Override is readable
 	} {
 		j, kept := project(t)
 		if _, err := j.Change(req, kept); !strings.Contains(fmt.Sprint(err), want) {
@@ -65,7 +66,9 @@ func TestRefusedChanges(t *testing.T) {
 
 func TestChangesOfKeptInputs(t *testing.T) {
 	j, kept := project(t)
-	set := map[string]string{"TAG": "2", "TOKEN": "sesame", "SALT": "sesame", "WEBHOOK": "sesame", "PORT": "81"}
+	set := map[string]string{
+		"TAG": "2", "KEYCLOAK_TAG": "26", "TOKEN": "sesame", "SALT": "sesame", "WEBHOOK": "sesame",
+	}
 	if _, err := j.Change(api.EnvFileChange{Set: set, Unset: []string{"extra.env"}}, kept); err != nil {
 		t.Fatal(err)
 	}
@@ -76,8 +79,8 @@ func TestChangesOfKeptInputs(t *testing.T) {
 	if got := inputs.Value(*keptVariable(kept, "SALT")); got != "sesame" {
 		t.Errorf("got %q for SALT, want its new value", got)
 	}
-	if got := keptVariable(kept, "PORT").Text; got != "81" {
-		t.Errorf("got %q for PORT, want a value that a setting can show", got)
+	if got := keptVariable(kept, "KEYCLOAK_TAG").Text; got != "26" {
+		t.Errorf("got %q for KEYCLOAK_TAG, want a value that a setting can show", got)
 	}
 	if !kept.Find(state.InputEnvFile, "extra.env").Absent {
 		t.Error("the env file is still kept")

@@ -3,18 +3,12 @@ package overrides
 import (
 	"encoding/json"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/jobspecs/credentials"
 	"github.com/drover-io/drover/state"
-)
-
-// An env file does not record which values were built from others, as in URL=db://user:${PW}@db, so they are searched.
-var (
-	passwordName = regexp.MustCompile(`(?i)PASS|PW|SECRET|TOKEN|KEY|SALT|CREDENTIAL|PEPPER|PSK|DSN`)
-	urlPassword  = regexp.MustCompile(`://[^/@]*:[^/@]+@`)
 )
 
 // minCopiedPassword is the length from which a password is unlikely to be in another value by chance, as "false" is.
@@ -22,7 +16,8 @@ const minCopiedPassword = 6
 
 const changeInFile = "change it in the env file, and apply the project"
 
-// checkCopies refuses a change that would leave a replaced value in another stored one.
+// checkCopies refuses a change that would leave a replaced value in another stored one. An env file does not record
+// which values were built from others, as in URL=db://user:${PW}@db, so they are searched.
 func (e *edit) checkCopies() error {
 	for _, t := range e.tasks {
 		if err := e.checkBlocks(t); err != nil {
@@ -83,7 +78,7 @@ func (e *edit) checkFiles(t *task) error {
 func copiedFrom(replaced map[string]string, item, value string) string {
 	for _, name := range slices.Sorted(maps.Keys(replaced)) {
 		old := replaced[name]
-		isPassword := passwordName.MatchString(name) && len(old) >= minCopiedPassword
+		isPassword := credentials.IsName(name) && len(old) >= minCopiedPassword
 		isSame := item == name && value == old
 		isInURL := old != "" && strings.Contains(value, ":"+old+"@")
 		if isSame || isInURL || (isPassword && strings.Contains(value, old)) {

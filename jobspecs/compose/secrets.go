@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/drover-io/drover/api/deploy"
+	"github.com/drover-io/drover/jobspecs/credentials"
 	"github.com/drover-io/drover/jobspecs/internal/hclgen"
 	"github.com/drover-io/drover/state"
 )
@@ -104,7 +105,7 @@ func (c *converter) storeEnvironment(s *types.ServiceConfig) {
 	// An env_file can build a value from one of its own passwords, which have no placeholders.
 	var known []string
 	for name, value := range s.Environment {
-		if value != nil && c.variables.imported[[2]string{s.Name, name}] && holdsPassword(name, *value) {
+		if value != nil && c.variables.imported[[2]string{s.Name, name}] && credentials.IsWhole(name, *value) {
 			known = append(known, *value)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/jobspecs/credentials"
 )
 
 // variables tracks the variables that the Compose files use. Job files are stored and shared, so secret values are not
@@ -111,7 +112,7 @@ func (v *variables) hide(name, value string) string {
 	switch {
 	case v.apply:
 		return replacePasswords(name, value, func(password string) string { return v.mark(name, password) })
-	case isSecret(name) && isPassword(value):
+	case credentials.IsObvious(name, value):
 		return v.mark(name, value)
 	}
 	return value
