@@ -203,6 +203,12 @@ func (w *world) replaceData(r *state.SnapshotRestore, from state.RestoredSnapsho
 	if lastWriter(restored) != image && !w.perSlot && !w.shared {
 		w.violate("data/version", "%s gets the data of %s", image, lastWriter(restored))
 	}
+
+	// The user has given up the release that served, together with its data.
+	isOfServed := func(x write) bool { return x.image == w.served.image }
+	if r.CreateIndex == w.askedAt && !slices.ContainsFunc(restored, isOfServed) {
+		w.served = release{}
+	}
 	c.writes = restored
 }
 
