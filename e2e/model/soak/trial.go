@@ -192,7 +192,27 @@ func (t *trial) request(
 		return t.deploy(ctx, c, w)
 	}
 	source := &state.Submission{Source: string(step.File.HCL(t.site)), Format: state.FormatHCL}
+	if step.Applied {
+		return t.apply(ctx, c, api.ApplyJob{Job: file, Submission: source}, w)
+	}
 	return c.RegisterJob(ctx, &api.JobRegisterRequest{Job: file, Submission: source}, w)
+}
+
+// apply updates the trial's job as `drover apply` does.
+func (t *trial) apply(
+	ctx context.Context, c *api.Client, job api.ApplyJob, w api.WriteOptions,
+) (*api.JobRegisterResponse, error) {
+	stored, _, err := c.Job(ctx, job.Job.ID, t.query())
+	if err != nil {
+		return nil, err
+	}
+
+	job.JobModifyIndex = stored.JobModifyIndex
+	resp, err := c.ApplyJobs(ctx, &api.ApplyRequest{Jobs: []api.ApplyJob{job}}, w)
+	if err != nil {
+		return nil, err
+	}
+	return &resp.Jobs[0], nil
 }
 
 // prepare creates the variable, whose value is the namespace's name, and the volumes.

@@ -27,6 +27,8 @@ type Step struct {
 
 	// Deployed is the task whose release `drover deploy` changes, instead of File being submitted.
 	Deployed *Task
+	// Applied is set if File is submitted as by `drover apply`, which keeps scaled counts.
+	Applied bool
 }
 
 // A command is an edit that does more than run a changed file. It returns no steps if it does not apply.
@@ -39,7 +41,7 @@ type command struct {
 func commands() []command {
 	return []command{
 		{"break", 9, breakStarted}, {"scale", 5, scale}, {"stop", 3, stopAndStart}, {"revert", 9, revert},
-		{"prune", 3, renameJob}, {"misbind", 12, misbind}, {"deploy", 6, deploy},
+		{"prune", 3, renameJob}, {"misbind", 12, misbind}, {"deploy", 6, deploy}, {"apply", 4, scaleAndApply},
 		{"unreachable-image", 5, withhold(NoImage)}, {"missing-secret", 5, withhold(NoVariable, NoItem, NoEnvItem)},
 	}
 }
@@ -146,6 +148,18 @@ func scale(e *editor, earlier []Step) []Step {
 
 	e.group.Replicas = replicas
 	return []Step{{Action: Scale, Group: e.group.ID, Want: e.job}}
+}
+
+// scaleAndApply scales a group, and then applies a file with another release. The group must keep its count.
+func scaleAndApply(e *editor, earlier []Step) []Step {
+	steps := scale(e, earlier)
+	if steps == nil || e.job.Batch() {
+		return nil
+	}
+
+	steps[0].Want = e.job.clone()
+	e.task().Release = e.job.newID()
+	return append(steps, Step{Action: Run, File: e.job, Applied: true, Want: e.job})
 }
 
 func stopAndStart(e *editor, earlier []Step) []Step {
