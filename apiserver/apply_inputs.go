@@ -137,7 +137,6 @@ func (c *call) mergeInputs(snap *state.Snapshot, job *state.Job, project *api.Pr
 		from.Project = release.Project
 	}
 	isRecorded = release != nil && stored != nil && !stored.Purge && snap.Release(stored).Project.Path != ""
-	from.AppliedLast = isRecorded && snap.Release(stored).Project.Path == from.Project.Path
 	return kept, isRecorded, kept.Merge(project.Inputs, from, isRecorded)
 }
 

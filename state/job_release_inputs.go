@@ -19,7 +19,7 @@ const (
 	InputVariable InputKind = "variable" // one that the files refer to, from .env or the shell
 	InputEnvFile  InputKind = "env_file" // an env file of a service
 	InputSecret   InputKind = "secret"   // the file of a secret, or a mounted env file or private key
-	InputFile     InputKind = "file"     // a file in a read-only mount that Git does not track
+	InputFile     InputKind = "file"     // a mounted file or directory that Git does not track
 )
 
 // Input is a part of a Compose project that another checkout may lack, or have with other contents.
@@ -35,7 +35,7 @@ type Input struct {
 	// Values is the path of the cluster variable with the contents of an env file or a secret.
 	Values string `json:",omitempty"`
 
-	// InSetting is set for an absent variable that the project inserts into a key other than environment.
+	// InSetting is set for a variable that the project inserts into a key other than environment.
 	InSetting bool `json:",omitempty"`
 
 	Local   bool `json:",omitempty"` // it is from a file that Git does not track, or from a person's shell

@@ -334,11 +334,47 @@ func TestNewVariableComesFromAHolder(t *testing.T) {
 	newCheckout(t, "compose.yml", service("")).mustApply(public)
 	newCheckout(t, "compose.yml", next, ".env", "API_KEY=dev").wantRefusal(public, cause.LocalDiffers, "API_KEY")
 
-	// A value from another shell does not lock the holder out.
-	pipeline := newCheckout(t, "compose.yml", next)
-	pipeline.shell = []string{"TAG=3"}
-	pipeline.wantValue(cluster, "app:3")
+}
+
+func TestOneReleaseEarnsNoTrust(t *testing.T) {
+	cluster, project := &Kept{}, service("environment: [TZ, DB_NAME, JWT_SECRET]")
+	owner, colleague := newCheckout(t, "compose.yml", project), newCheckout(t, "compose.yml", project)
+	owner.shell, colleague.shell = []string{"TZ=CET"}, []string{"TZ=CET", "TAG=2"}
+	owner.mustApply(cluster)
+	colleague.wantValue(cluster, "app:2")
+
+	colleague.shell = []string{"DB_NAME=dev", "JWT_SECRET=dev"}
+	colleague.wantRefusal(cluster, cause.LocalDiffers, "the shell (DB_NAME, JWT_SECRET)")
+	owner.shell = []string{"DB_NAME=live"}
+	owner.wantValue(cluster, "live")
+}
+
+func TestStaleFileDoesNotUndoAPipelinesRelease(t *testing.T) {
+	cluster := &Kept{}
+	owner, pipeline := newCheckout(t, "compose.yml", service("")), newCheckout(t, "compose.yml", service(""))
+	owner.shell = []string{"TAG=1"}
+	owner.mustApply(cluster)
+	owner.shell = nil
+	owner.write(".env", "TAG=2")
 	owner.wantValue(cluster, "app:2")
+
+	pipeline.pipeline, pipeline.shell = true, []string{"TAG=3"}
+	pipeline.wantValue(cluster, "app:3")
+	owner.wantRefusal(cluster, cause.LocalDiffers, ".env (TAG)")
+}
+
+func TestPipelinePassesAHiddenParameter(t *testing.T) {
+	project := service("env_file: public.env\n    environment: {DB_PASSWORD: $PG}")
+	cluster := &Kept{}
+	run := func(shell ...string) *checkout {
+		c := newCheckout(t, "compose.yml", project, "public.env", "RELEASE=${BUILD}")
+		c.pipeline, c.shell = true, shell
+		return c
+	}
+
+	run("BUILD=first", "PG=sesame").mustApply(cluster)
+	run("BUILD=second").wantValue(cluster, "second")
+	run("PG=test").wantRefusal(cluster, cause.LocalDiffers, "PG")
 }
 
 func TestColleaguesShellIsNoEdit(t *testing.T) {
@@ -367,13 +403,9 @@ func TestColleaguesShellIsNoEdit(t *testing.T) {
 			owner.shell = []string{"DB_HOST=moved"}
 			owner.wantValue(cluster, "moved")
 
-			// Each run of a pipeline has another directory, and none takes the value from its holder.
-			for run := range maxHolders + 1 {
-				pipeline := newCheckout(t, "compose.yml", project)
-				pipeline.pipeline, pipeline.shell = true, []string{fmt.Sprint("DB_HOST=run", run)}
-				pipeline.wantValue(cluster, fmt.Sprint("run", run))
-			}
-			owner.wantValue(cluster, "moved")
+			pipeline := newCheckout(t, "compose.yml", project)
+			pipeline.pipeline, pipeline.shell = true, []string{"DB_HOST=passed"}
+			pipeline.wantValue(cluster, "passed")
 		})
 	}
 }
@@ -402,6 +434,20 @@ func TestMountedFileFollowsItsHolder(t *testing.T) {
 	}
 	if err := cluster.Merge(file("3"), Checkout{}, true); !strings.Contains(fmt.Sprint(err), "settings.php") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestPipelineReplacesOnlyAWholeUntrackedDirectory(t *testing.T) {
+	for name, isEdit := range map[string]bool{"dist/": true, "conf/local.php": false} {
+		cluster := &Kept{}
+		apply := func(run string) error {
+			in := state.Input{Kind: state.InputFile, Name: name, Local: true, Ignored: true, Digest: run}
+			from := Checkout{Project: state.Project{Path: run}, IsPipeline: true}
+			return cluster.Merge([]api.Input{{Input: in}}, from, true)
+		}
+		if first, second := apply("1"), apply("2"); first != nil || (second == nil) != isEdit {
+			t.Errorf("%s: got %v and %v", name, first, second)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,6 +24,10 @@ type Reader func(path string) (map[string]string, error)
 type Kept struct {
 	inputs []api.Input
 	key    []byte // for references
+
+	creator    string      // see state.Release
+	generation uint64      // the highest of all versions
+	undone     []api.Input // those of the newest generation, if a revert has left it
 }
 
 // storedVariable is the item for one variable in Release.Variables.
@@ -45,24 +50,46 @@ func Load(snap *state.Snapshot, namespace, id string, read Reader) (*Kept, error
 		k.key = fmt.Appendf(nil, "%x %q %q", key.Key, namespace, id)
 	}
 
+	current := snap.Release(j)
+	k.creator, k.generation = current.Creator, current.Generation
 	for _, version := range snap.JobVersions(namespace, id) {
-		record := snap.Release(version)
-		for _, in := range record.Inputs {
-			hasValues := in.Kind != state.InputCompose && in.Kind != state.InputFile
-			isOutdated := version.Version != j.Version && (!hasValues || version.CreateIndex != j.CreateIndex)
-			if isOutdated || k.Find(in.Kind, in.Name) != nil {
-				continue
-			}
-
-			// A user may have purged the variable. A checkout then has to provide the input.
-			if full, err := withContents(in, record, read); err == nil {
-				k.inputs = append(k.inputs, full)
-			} else if !errors.Is(err, api.ErrNotFound) {
-				return nil, err
-			}
+		if version.CreateIndex != j.CreateIndex {
+			continue
+		}
+		if err := k.add(snap.Release(version), version.Version == j.Version, read); err != nil {
+			return nil, err
 		}
 	}
 	return k, nil
+}
+
+// add reads the inputs of a version that the newer ones lack, and those that a revert has undone.
+func (k *Kept) add(record state.Release, isCurrent bool, read Reader) error {
+	isUndone := record.Generation > k.generation
+	if isUndone {
+		k.generation, k.undone = record.Generation, nil
+	}
+
+	for _, in := range record.Inputs {
+		hasValues := in.Kind != state.InputCompose && in.Kind != state.InputFile
+		isNew := k.Find(in.Kind, in.Name) == nil
+		if (!isCurrent && !hasValues) || (!isNew && !isUndone) {
+			continue
+		}
+
+		// A user may have purged the variable. A checkout then has to provide the input.
+		full, err := withContents(in, record, read)
+		switch {
+		case errors.Is(err, api.ErrNotFound):
+		case err != nil:
+			return err
+		case isNew:
+			k.inputs = append(k.inputs, full)
+		default:
+			k.undone = append(k.undone, full)
+		}
+	}
+	return nil
 }
 
 func withContents(in state.Input, record state.Release, read Reader) (full api.Input, err error) {
@@ -175,7 +202,8 @@ func (k *Kept) Resolve(request *api.ProjectValues) error {
 
 // Record stores the values of the inputs, and writes them into a release.
 func (k *Kept) Record(release *state.Release, store *Store) (err error) {
-	release.Inputs, release.Variables = nil, ""
+	before := *release
+	release.Inputs, release.Variables, release.Creator = nil, "", k.creator
 	variables := map[string]string{}
 	for _, in := range k.inputs {
 		in.Values = ""
@@ -195,6 +223,14 @@ func (k *Kept) Record(release *state.Release, store *Store) (err error) {
 
 	if len(variables) > 0 {
 		release.Variables, err = store.Path("the project's variables", variables)
+	}
+
+	// Only an apply ends the doubt about the values that a revert has undone.
+	if len(k.undone) == 0 {
+		release.Generation = k.generation
+		if release.Variables != before.Variables || !reflect.DeepEqual(release.Inputs, before.Inputs) {
+			release.Generation++
+		}
 	}
 	return err
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/jobspecs/credentials"
 	"github.com/drover-io/drover/jobspecs/sops"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
@@ -30,8 +32,7 @@ type Checkout struct {
 	Project state.Project
 	Allow   api.Allow
 
-	AppliedLast bool // the stored version is from this directory
-	IsPipeline  bool // its shell is not that of a developer
+	IsPipeline bool // its shell and its files are not those of a developer
 }
 
 func (c Checkout) id() string {
@@ -46,10 +47,7 @@ func (c Checkout) mayChange(stored *api.Input) bool {
 // Merge replaces the kept inputs with those that a checkout has, whose references are resolved. The others stay.
 // isRecorded is false if the stored version, if any, was applied without a record of its inputs.
 func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
-	if err := checkGiven(given); err != nil {
-		return err
-	}
-	if err := k.checkOverrides(given, from); err != nil {
+	if err := errs.First(checkGiven(given), k.checkOverrides(given, from), k.checkUndone(given, from)); err != nil {
 		return err
 	}
 
@@ -62,16 +60,16 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 		}
 
 		in.Holders, in.Override = nil, nil
-		in.Local = in.Local && !(from.IsPipeline && isPlainShellValue(in))
+		isOfRun := from.IsPipeline && isParameter(in, stored)
+		in.Local = in.Local && !isOfRun
 		if stored != nil && isSame(in, *stored) {
 			in.Holders, in.Override = stored.Holders, stored.Override
 		} else if isRecorded && !from.mayReplace(k, stored, in) {
 			differing = append(differing, in)
-		} else if stored != nil && isPlainShellValue(in) && !in.Local { // its holders may still apply their files
-			in.Holders = stored.Holders
 		}
 
-		if in.Local && !slices.Contains(in.Holders, from.id()) {
+		isOwn := in.Local || (isFromShell(in) && !isOfRun)
+		if isOwn && !slices.Contains(in.Holders, from.id()) {
 			in.Holders = append([]string{from.id()}, in.Holders[:min(len(in.Holders), maxHolders-1)]...)
 		}
 		merged = append(merged, in)
@@ -81,6 +79,7 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 	}
 
 	k.replace(merged)
+	k.creator, k.undone = cmp.Or(k.creator, from.id()), nil
 	return nil
 }
 
@@ -127,23 +126,45 @@ func isFromShell(in api.Input) bool {
 
 func isPlainShellValue(in api.Input) bool { return isFromShell(in) && len(in.Items) == 0 }
 
+// isParameter reports whether an input is a variable of the shell that is no secret, such as the number of a build.
+// stored may be nil.
+func isParameter(in api.Input, stored *api.Input) bool {
+	// A variable is also hidden if only an env file refers to it.
+	isPassword := in.Private || credentials.Has(in.Name, Value(in))
+	replacesFile := stored != nil && stored.Source != ""
+	return isPlainShellValue(in) || (isFromShell(in) && !isPassword && !replacesFile)
+}
+
 // mayReplace reports whether an input is an edit of the stored one, which is nil or has other contents.
 func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 	switch {
 	case in.Absent, c.Allow.Secrets:
 		return true
-	case in.Kind == state.InputFile: // only a file that is mounted alone has a digest
-		return stored == nil || !in.Local || in.Digest == "" || stored.Digest == "" || c.mayChange(stored)
+	case in.Kind == state.InputFile:
+		return c.mayReplaceFile(k, stored, in)
 	case isFromShell(in) && (stored == nil || len(stored.Items) == 0):
 		return c.mayExport(k, stored, in)
 	case stored == nil && in.Kind == state.InputCompose: // an override file is read because it exists
 		return !in.Ignored
 	case stored == nil:
-		return !in.Ignored || c.isAmongHolders(k)
+		return !in.Ignored || c.isTrusted(k)
 	case stored.Absent:
-		return !in.Ignored || (c.mayChange(stored) && c.isAmongHolders(k))
+		return !in.Ignored || (c.mayChange(stored) && c.isTrusted(k))
 	}
 	return c.mayReplaceValue(stored, in)
+}
+
+// mayReplaceFile is mayReplace for a mounted file or directory. Only those that the job embeds have a digest.
+func (c Checkout) mayReplaceFile(k *Kept, stored *api.Input, in api.Input) bool {
+	switch {
+	case !in.Local || in.Digest == "":
+		return true
+	case stored == nil || stored.Digest == "":
+		return !in.Ignored || c.IsPipeline || c.isTrusted(k)
+	}
+
+	isBuildOutput := c.IsPipeline && strings.HasSuffix(in.Name, "/")
+	return isBuildOutput || c.mayChange(stored)
 }
 
 // mayExport is mayReplace for a variable of the shell that replaces no secret.
@@ -154,7 +175,7 @@ func (c Checkout) mayExport(k *Kept, stored *api.Input, in api.Input) bool {
 	case stored != nil && stored.Local && !stored.Absent:
 		return c.mayChange(stored)
 	}
-	return c.isAmongHolders(k)
+	return c.isTrusted(k)
 }
 
 // mayReplaceValue is mayReplace for a stored input that has contents.
@@ -175,23 +196,19 @@ func (c Checkout) mayReplaceValue(stored *api.Input, in api.Input) bool {
 	return c.mayChange(stored) && (isSameSource || !isSecret)
 }
 
-// isAmongHolders reports whether the checkout holds one of the project's values. If none is held, it must
-// have made the last release.
-func (c Checkout) isAmongHolders(k *Kept) bool {
-	var holders []string
-	for _, in := range k.inputs {
-		if !in.Absent && in.Kind != state.InputFile {
-			holders = append(holders, in.Holders...)
-		}
-	}
-	return (len(holders) == 0 && c.AppliedLast) || slices.Contains(holders, c.id())
+// isTrusted reports whether the checkout may add values: it has created the project, or holds one of its secrets.
+// Another may have an equal plain value by chance.
+func (c Checkout) isTrusted(k *Kept) bool {
+	holdsSecret := func(in api.Input) bool { return len(in.Items) > 0 && in.Local && c.Holds(in.Input) }
+	return c.id() == k.creator || slices.ContainsFunc(k.inputs, holdsSecret)
 }
 
 func refuseDiffering(differing []api.Input) error {
 	hint := "to keep the project's values, add --no-local; to replace them with yours, add --update-secrets"
 	switch first := differing[0]; {
 	case first.Kind == state.InputFile:
-		hint = "to keep the project's file, move yours away; to replace it, add --update-secrets"
+		hint = "to keep the project's files, copy them from the checkout that has applied them, and move your others " +
+			"away; to replace them, add --update-secrets"
 	case slices.ContainsFunc(differing, func(in api.Input) bool { return in.Local && isPlainShellValue(in) }):
 		hint = "to keep the project's values, unset those of the shell and add --no-local; to replace them with " +
 			"yours, add --update-secrets"

@@ -179,14 +179,18 @@ func passwordReference(item string) string {
 // the project has such a variable.
 func (e *edit) setInput(name, value string, old *string) bool {
 	in := e.kept.Find(state.InputVariable, name)
-	switch isSecret := credentials.Has(name, value); {
-	case in == nil, len(in.Items) > 0:
+	if in == nil || len(in.Items) > 0 {
 		return false
-	case in.Absent && (isSecret || !in.InSetting):
+	}
+
+	// Those who may apply the project can read Text and Override, so they get only a value that the job has to show.
+	isSecret, isShown := credentials.Has(name, value), in.InSetting || e.isInOtherVariable(name, in.Text)
+	switch {
+	case in.Absent && (isSecret || !isShown):
 		in.Absent, in.Text, in.Items = false, inputs.Placeholder(name), map[string]string{name: value}
 	case in.Absent:
 		in.Absent, in.Text = false, value
-	case isSecret && (old != nil || in.Text == ""): // those who may apply the project could read Override
+	case (isSecret || !isShown) && (old != nil || in.Text == ""):
 		return false
 	case value == in.Text:
 		in.Override = nil
@@ -196,6 +200,18 @@ func (e *edit) setInput(name, value string, old *string) bool {
 
 	e.warnf("where the Compose files insert ${%s}, its new value takes effect at the next `drover apply`", name)
 	return true
+}
+
+// isInOtherVariable reports whether the value of a variable, unless it is empty, is in one with another name.
+func (e *edit) isInOtherVariable(name, text string) bool {
+	for _, t := range e.tasks {
+		for other, value := range t.Env {
+			if other != name && text != "" && strings.Contains(value, text) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // add sets a name that no selected task has. isDeferred is set if the next apply uses it anyway.

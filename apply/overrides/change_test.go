@@ -20,7 +20,8 @@ func project(t *testing.T) (*Job, *inputs.Kept) {
 		return state.TaskGroup{Name: name, Tasks: []state.Task{task}}
 	}
 	spec := &state.Job{ID: "p", TaskGroups: []state.TaskGroup{
-		group("web", map[string]string{"QUEUE": url, "TOKEN": ""}), group("worker", map[string]string{"BROKER": url}),
+		group("web", map[string]string{"QUEUE": url, "TOKEN": "", "SK": "changeme", "BLANK": "", "HOST": "mq"}),
+		group("worker", map[string]string{"BROKER": url}),
 	}}
 	password := map[string]string{"QUEUE": "sesame"}
 	j, err := Open(spec, state.Release{}, func(string) (map[string]string, error) { return password, nil })
@@ -35,6 +36,7 @@ func project(t *testing.T) (*Job, *inputs.Kept) {
 	err = kept.Merge([]api.Input{
 		variable("QUEUE", "mq://u:"+inputs.Placeholder("QUEUE")+"@mq", password),
 		variable("TAG", "1", nil), variable("TOKEN", "", nil), variable("DB", "", nil),
+		variable("SK", "changeme", nil), variable("BLANK", "", nil), variable("HOST", "mq", nil),
 		variable("CERT", inputs.Placeholder("CERT"), map[string]string{"CERT": "pem"}),
 		{Input: state.Input{Kind: state.InputVariable, Name: "SALT", Absent: true, InSetting: true}},
 		{Input: state.Input{Kind: state.InputVariable, Name: "WEBHOOK", Absent: true}},
@@ -68,6 +70,7 @@ func TestChangesOfKeptInputs(t *testing.T) {
 	j, kept := project(t)
 	set := map[string]string{
 		"TAG": "2", "KEYCLOAK_TAG": "26", "TOKEN": "sesame", "SALT": "sesame", "WEBHOOK": "sesame",
+		"SK": "sesame", "BLANK": "sesame", "HOST": "queue",
 	}
 	if _, err := j.Change(api.EnvFileChange{Set: set, Unset: []string{"extra.env"}}, kept); err != nil {
 		t.Fatal(err)
@@ -75,6 +78,9 @@ func TestChangesOfKeptInputs(t *testing.T) {
 
 	if got := keptVariable(kept, "TAG").Override; !equal(got, new("2")) {
 		t.Errorf("got the override %v for TAG, want 2", got)
+	}
+	if got := keptVariable(kept, "HOST").Override; !equal(got, new("queue")) {
+		t.Errorf("got the override %v for HOST, which a URL has too", got)
 	}
 	if got := inputs.Value(*keptVariable(kept, "SALT")); got != "sesame" {
 		t.Errorf("got %q for SALT, want its new value", got)

@@ -204,3 +204,46 @@ func TestOnlyAPipelinesShellEditsAProjectFromAClone(t *testing.T) {
 		h.pipe("", "job inspect shop", 0, `"other"`)
 	})
 }
+
+func TestRetryAfterARevertNeedsTheAddedSecrets(t *testing.T) {
+	need.Program(t, "git")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t, withSimulatedContainers).ready()
+		h.pipe("name: app:1", "image import -", 0, "Imported")
+		h.inTemp("mkdir shop; cd shop; echo '*.env' >.gitignore; echo A=1 >app.env; echo B=1 >.env\n" +
+			writeShop("env_file: app.env, environment: {S: '${SESSION_SECRET:-dev}'}") +
+			"git init -q; commit .; git clone -q . ../clone")
+		h.pipe("", "apply -f $TMP/shop", 0, "")
+		h.inTemp("cd shop; echo NEW_KEY=sesame >>app.env; echo SESSION_SECRET=sesame >>.env")
+		h.pipe("", "apply -f $TMP/shop", 0, "")
+		h.pipe("", "job revert shop 0 --detach --yes", 0, "")
+
+		const refusal = "this checkout lacks: .env (SESSION_SECRET), app.env"
+		h.pipe("", "apply -f $TMP/clone --prune", 1, refusal)
+		h.pipe("", "job env set shop OTHER=1 --detach", 0, "")
+		h.pipe("", "apply -f $TMP/clone", 1, refusal)
+
+		// The holder decides to go without them.
+		h.inTemp("cd shop; echo A=1 >app.env; echo B=1 >.env")
+		h.pipe("", "apply -f $TMP/shop", 0, "unchanged")
+		h.pipe("", "apply -f $TMP/clone", 0, "unchanged")
+	})
+}
+
+func TestEmbeddedFileFollowsItsHolder(t *testing.T) {
+	need.Program(t, "git")
+	inVirtualTime(t, func(t *testing.T) {
+		h := newStoryCluster(t, withSimulatedContainers).ready()
+		h.pipe("name: app:1", "image import -", 0, "Imported")
+		const write = "mkdir -p conf own; for f in s.local conf/b.local own/c; do echo $v >$f; done\n"
+		h.inTemp("mkdir shop; cd shop; printf '*.local\\nown\\n' >.gitignore; v=live\n" + write + "echo a >conf/a\n" +
+			writeShop("volumes: [./s.local:/s, ./conf:/conf:ro, ./own/c:/c:ro]") +
+			"git init -q; commit .; git clone -q . ../clone; cd ../clone; v=dev\n" + write)
+		h.pipe("", "apply -f $TMP/shop", 0, "")
+		h.pipe("", "apply -f $TMP/clone", 1, "conf/b.local, own/c, s.local")
+
+		h.inTemp("cd shop; v=edited\n" + write)
+		h.pipe("", "apply -f $TMP/shop", 0, "")
+		h.pipe("", "job inspect shop", 0, "edited")
+	})
+}

@@ -64,6 +64,12 @@ func refusalCases(t *testing.T) map[string]refusalCase {
 	removal := func(want, before, after string) refusalCase {
 		return refusalCase{cause: cause.Removes, want: want, before: before, after: after, lift: "--prune", inJob: true}
 	}
+	colleagues := func(file, before string) refusalCase {
+		return refusalCase{
+			cause: cause.LocalDiffers, want: file, flags: "--stack shop --prune", lift: "--update-secrets",
+			before: before, after: "echo dev >" + file, isLocal: true,
+		}
+	}
 	password := writeShop("environment: {DB_PASSWORD: '${PW:-dev}'}")
 	workload := kubeWorkload("Deployment", "web") + kubeConfigMap("a")
 	service := "---\n{apiVersion: v1, kind: Service, metadata: {name: web}, " +
@@ -110,6 +116,10 @@ func refusalCases(t *testing.T) map[string]refusalCase {
 			cause: cause.LocalDiffers, want: ".env (PW)", flags: "--stack shop --prune", lift: "--update-secrets",
 			before: secret + password, after: "echo PW=sesame2 >.env", isLocal: true,
 		},
+		"colleague's config": colleagues("a.local", "echo live >a.local\n"+
+			writeShop("configs: [a]")+"echo 'configs: {a: {file: a.local}}' >>compose.yml\n"),
+		"colleague's new file": colleagues("conf/b.local",
+			"mkdir conf; echo a >conf/a\n"+writeShop("volumes: [./conf:/conf:ro]")),
 		"Secret": {
 			cause: cause.SecretDiffers, want: "differs from its Secret", lift: "--update-secrets",
 			before: writeFile("all.yaml", workload+kubeSecret("password: sesame1")),

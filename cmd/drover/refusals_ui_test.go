@@ -24,7 +24,7 @@ func (w *refusalWatcher) pasteProject(text string) {
 	e := w.put("/v1/jobs/convert?namespace=default", body)
 
 	// A file that needs its directory cannot be converted in the first place.
-	needsFiles := strings.Contains(text, "./") || strings.Contains(text, "env_file")
+	needsFiles := strings.Contains(text, "./") || strings.Contains(text, "file:")
 	if e.Cause != cause.OtherProject && !(needsFiles && e.Code == api.CodeInvalid) {
 		w.h.t.Errorf("the form for Compose files: got %+v, want %q", e, cause.OtherProject)
 	}

@@ -109,6 +109,8 @@ type Result struct {
 
 	// Mounts lists the mounts of the project's paths.
 	Mounts []Mount
+	// Embedded lists the paths whose files are part of the job. Only Input.Apply produces it.
+	Embedded []Embedded
 
 	// KnowsTraefik is set if the project has a Traefik service, and its whole configuration was read.
 	KnowsTraefik bool
@@ -194,7 +196,7 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 		DefaultName: !v.isNamed, Profiles: p.Profiles, Scale: in.scales(p),
 	}
 	if in.Apply {
-		r.Inputs, r.Kept = inputs, kept
+		r.Inputs, r.Kept, r.Embedded = inputs, kept, c.embedded()
 	} else {
 		r.Vars = v.secrets
 	}

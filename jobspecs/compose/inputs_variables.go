@@ -31,6 +31,8 @@ type variableUse struct {
 	inImage       bool // one is the name of an image
 }
 
+func (u *variableUse) isInSetting() bool { return len(u.texts) > u.inEnvironment }
+
 // isOfMachine reports whether a variable describes a checkout or its user, so that it is not kept.
 func isOfMachine(name string) bool {
 	return name == "PWD" || name == "HOME" || strings.HasPrefix(name, "COMPOSE_")
@@ -207,19 +209,19 @@ func (c *converter) addVariable(name string, use *variableUse, job string) {
 		return
 	case !use.set && v.isRemoved(kept):
 		v.addAbsent(state.InputVariable, name, false)
-		v.given[key].Source, v.given[key].InSetting = kept.Source, len(use.texts) > use.inEnvironment
+		v.given[key].Source, v.given[key].InSetting = kept.Source, use.isInSetting()
 		return
 	case !use.set:
 		// The name of what an env file refers to may be a part of a password.
 		if isSpelledOut := len(use.texts) > 0 || use.passed; isSpelledOut && !v.usedKept[key] {
 			v.addAbsent(state.InputVariable, name, v.hasLocalEnv)
-			v.given[key].InSetting = len(use.texts) > use.inEnvironment
+			v.given[key].InSetting = use.isInSetting()
 		}
 		return
 	}
 
 	in := c.maskedVariable(name, use, job)
-	in.Digest = from.digest
+	in.Digest, in.InSetting = from.digest, use.isInSetting()
 	switch {
 	case from.file != "":
 		in.Source = v.nameOf(from.file)

@@ -22,6 +22,7 @@ func Record(snap *state.Snapshot, j *state.Job, given *state.Release) state.Rele
 	if given.Origin == state.FromCompose {
 		r = *given
 		r.Overrides, r.Inputs, r.Variables = earlier.Overrides, earlier.Inputs, earlier.Variables // the leader's parts
+		r.Generation, r.Creator = earlier.Generation, earlier.Creator
 	}
 
 	r.Origin = cmp.Or(given.Origin, earlier.Origin, state.FromJobFile)

@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/builder"
@@ -51,7 +50,7 @@ func (o *applyOptions) recordCheckout(ctx context.Context, release *state.Releas
 	release.Seeds = map[string]string{}
 
 	k := checkout{dir: dir, inputs: o.inputFiles(dir)}
-	if len(o.project.Mounts) > 0 && from.Commit != "" {
+	if len(o.project.Mounts)+len(o.project.Embedded) > 0 && from.Commit != "" {
 		var failures [3]error
 		k.tracked, failures[0] = k.list(ctx, "--cached", "--recurse-submodules")
 		k.ignored, failures[1] = k.list(ctx, "--others", "--ignored", "--exclude-standard", "--directory")
@@ -60,8 +59,7 @@ func (o *applyOptions) recordCheckout(ctx context.Context, release *state.Releas
 			return err
 		}
 	}
-	mounted := k.mountedInputs(o.project.Mounts, o.project.Inputs, o.projectInput.Kept)
-	o.project.Inputs = append(o.project.Inputs, mounted...)
+	o.project.Inputs = append(o.project.Inputs, k.mountedInputs(o.project, o.projectInput.Kept)...)
 
 	for _, fill := range o.project.Fills {
 		if isCopy(fill.Volume) {
@@ -117,66 +115,6 @@ func (o *applyOptions) projectValues() *api.ProjectValues {
 	return values
 }
 
-// maxUntracked limits the new untracked files that an apply lists. A directory without tracked files counts as one.
-const maxUntracked = 100
-
-// mountedInputs returns the untracked files in read-only mounts, and tells the cluster which of the kept ones the
-// services still get.
-func (k checkout) mountedInputs(mounts []compose.Mount, given, kept []api.Input) (all []api.Input) {
-	mountOf := func(name string) int {
-		return slices.IndexFunc(mounts, func(m compose.Mount) bool {
-			return m.Follows && (m.Path == "." || strings.HasPrefix(name+"/", m.Path+"/"))
-		})
-	}
-
-	files := map[string]state.Input{}
-	for _, name := range slices.Sorted(maps.Keys(k.untracked)) {
-		isLitter := slices.Contains([]string{".", ".DS_Store", "__pycache__"}, path.Base(name))
-		if name = path.Clean(name); !isLitter && mountOf(name) >= 0 && len(files) < maxUntracked {
-			files[name] = state.Input{Local: true}
-		}
-	}
-
-	for _, in := range kept {
-		if in.Kind != state.InputFile || !in.Local {
-			continue
-		}
-
-		_, err := os.Lstat(inProject(k.dir, in.Name))
-		if i := mountOf(in.Name); i >= 0 && mounts[i].State == compose.CopyKept {
-			files[in.Name] = state.Input{Absent: true}
-		} else if err == nil { // it may have been committed since
-			files[in.Name] = state.Input{Local: files[in.Name].Local}
-		}
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		in := files[name]
-		in.Kind, in.Name = state.InputFile, name
-		if in.Local {
-			in.Digest = k.mountDigest(name, mounts, given)
-		}
-		all = append(all, api.Input{Input: in})
-	}
-	return all
-}
-
-// mountDigest returns the digest of a text file that is a whole mount, or "". The files of a directory may be the
-// output of a build, and a secret is compared by its value.
-func (k checkout) mountDigest(name string, mounts []compose.Mount, given []api.Input) string {
-	isMount := slices.ContainsFunc(mounts, func(m compose.Mount) bool { return m.Path == name })
-	isSecret := slices.ContainsFunc(given, func(in api.Input) bool { return in.Name == name })
-	if !isMount || isSecret {
-		return ""
-	}
-
-	text := peek(inProject(k.dir, name))
-	if text == nil || !utf8.Valid(text) {
-		return ""
-	}
-	return fmt.Sprintf("%.8x", sha256.Sum256(text))
-}
-
 // list returns the output of `git ls-files`.
 func (k checkout) list(ctx context.Context, flags ...string) (map[string]bool, error) {
 	args := append([]string{"--no-optional-locks", "-C", k.dir, "ls-files", "-z"}, flags...)
@@ -197,14 +135,7 @@ func (k checkout) relative(name string) string {
 	return filepath.ToSlash(rel)
 }
 
-func (k checkout) ignores(name string) bool {
-	for ; name != "."; name = path.Dir(name) {
-		if k.ignored[name] || k.ignored[name+"/"] {
-			return true
-		}
-	}
-	return false
-}
+func (k checkout) ignores(name string) bool { return isListed(k.ignored, name) }
 
 // copiedFiles returns the entries of Release.Files for a volume: its templates' files that every checkout has.
 func (k checkout) copiedFiles(fill compose.Fill) (files []string) {
