@@ -64,6 +64,7 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:3,count,recreate,run,add-volume",
 		"nodes:3,type:222250,run,add-volume", // a sysbatch job waited for the nodes without the volume
 		"nodes:1,add-route,run,scale,deploy",
+		"nodes:1,add-route,run,apply,revert",
 		"nodes:1,type:011,count:05,run,scale,scale:03",
 		"nodes:3,count,subdomain,add-probe,pre-stop,init-tasks:01,secret,expand-env,run,release",
 		"nodes:1,publish-not-ready,sub-path,volume-group,memory-limit,run,headless",

@@ -435,18 +435,29 @@ func TestMountedFileFollowsItsHolder(t *testing.T) {
 	if err := cluster.Merge(file("3"), Checkout{}, true); !strings.Contains(fmt.Sprint(err), "settings.php") {
 		t.Errorf("got %v", err)
 	}
+	if err := cluster.Merge(file("3"), Checkout{IsPipeline: true}, true); err != nil {
+		t.Errorf("a pipeline's build: %v", err)
+	}
 }
 
-func TestPipelineReplacesOnlyAWholeUntrackedDirectory(t *testing.T) {
-	for name, isEdit := range map[string]bool{"dist/": true, "conf/local.php": false} {
-		cluster := &Kept{}
-		apply := func(run string) error {
-			in := state.Input{Kind: state.InputFile, Name: name, Local: true, Ignored: true, Digest: run}
-			from := Checkout{Project: state.Project{Path: run}, IsPipeline: true}
-			return cluster.Merge([]api.Input{{Input: in}}, from, true)
+func TestOverrideIsHiddenUnlessASettingNeedsIt(t *testing.T) {
+	project := service("environment: ['OTHER=$HOOK', 'URL=https://${HOOK}/a']")
+	cluster, owner := &Kept{}, newCheckout(t, "compose.yml", project, ".env", "HOOK=changeme\nTAG=1")
+	owner.mustApply(cluster)
+
+	cluster.Find(state.InputVariable, "HOOK").Override = new("sesame")
+	cluster.Find(state.InputVariable, "TAG").Override = new("2")
+	for _, in := range cluster.Masked() {
+		if in.Name == "HOOK" && !api.HasReference(*in.Override) {
+			t.Errorf("a client is shown %q", *in.Override)
 		}
-		if first, second := apply("1"), apply("2"); first != nil || (second == nil) != isEdit {
-			t.Errorf("%s: got %v and %v", name, first, second)
+	}
+
+	for _, c := range []*checkout{owner, newCheckout(t, "compose.yml", project)} {
+		c.wantValue(cluster, "app:2")
+		c.wantValue(cluster, "sesame")
+		if job := c.mustApply(cluster).Job; strings.Contains(job, "changeme") {
+			t.Errorf("the job has the replaced value:\n%s", job)
 		}
 	}
 }

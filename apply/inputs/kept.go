@@ -144,8 +144,16 @@ func (k *Kept) Masked() []api.Input {
 				all[i].Items[name] = k.reference(value)
 			}
 		}
+		if hasHiddenOverride(in) {
+			all[i].Override = new(k.reference(*in.Override))
+		}
 	}
 	return all
+}
+
+// hasHiddenOverride reports whether a variable has a value from `drover job env set` that the job need not show.
+func hasHiddenOverride(in api.Input) bool {
+	return in.Override != nil && *in.Override != "" && !in.InSetting
 }
 
 // reference depends only on the value, so that a conversion finds the same secrets equal as with their values. The key
@@ -170,6 +178,9 @@ func (k *Kept) Resolve(request *api.ProjectValues) error {
 	for _, in := range k.inputs {
 		for _, value := range in.Items {
 			secrets[k.reference(value)] = value
+		}
+		if hasHiddenOverride(in) {
+			secrets[k.reference(*in.Override)] = *in.Override
 		}
 	}
 

@@ -138,7 +138,7 @@ func isParameter(in api.Input, stored *api.Input) bool {
 // mayReplace reports whether an input is an edit of the stored one, which is nil or has other contents.
 func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 	switch {
-	case in.Absent, c.Allow.Secrets:
+	case in.Absent, c.Allow.Secrets, c.holdsUndone(k, in):
 		return true
 	case in.Kind == state.InputFile:
 		return c.mayReplaceFile(k, stored, in)
@@ -157,14 +157,12 @@ func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 // mayReplaceFile is mayReplace for a mounted file or directory. Only those that the job embeds have a digest.
 func (c Checkout) mayReplaceFile(k *Kept, stored *api.Input, in api.Input) bool {
 	switch {
-	case !in.Local || in.Digest == "":
+	case !in.Local || in.Digest == "" || c.IsPipeline: // a pipeline's are the output of its build
 		return true
 	case stored == nil || stored.Digest == "":
-		return !in.Ignored || c.IsPipeline || c.isTrusted(k)
+		return !in.Ignored || c.isTrusted(k)
 	}
-
-	isBuildOutput := c.IsPipeline && strings.HasSuffix(in.Name, "/")
-	return isBuildOutput || c.mayChange(stored)
+	return c.mayChange(stored)
 }
 
 // mayExport is mayReplace for a variable of the shell that replaces no secret.

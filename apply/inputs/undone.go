@@ -31,6 +31,12 @@ func (k *Kept) checkUndone(given []api.Input, from Checkout) error {
 		describe(lacking))
 }
 
+// holdsUndone reports whether the checkout held an input in the release that a revert has undone.
+func (c Checkout) holdsUndone(k *Kept, in api.Input) bool {
+	undone := (&Kept{inputs: k.undone}).Find(in.Kind, in.Name)
+	return undone != nil && !undone.Absent && undone.Source == in.Source && c.Holds(undone.Input)
+}
+
 // addsTo reports whether a later input has a value that the current one, which may be nil, lacks altogether.
 func addsTo(current *api.Input, later api.Input) bool {
 	switch {

@@ -183,14 +183,15 @@ func (e *edit) setInput(name, value string, old *string) bool {
 		return false
 	}
 
-	// Those who may apply the project can read Text and Override, so they get only a value that the job has to show.
-	isSecret, isShown := credentials.Has(name, value), in.InSetting || e.isInOtherVariable(name, in.Text)
+	isSecret, isInserted := credentials.Has(name, value), in.InSetting || e.isInOtherVariable(name, in.Text)
 	switch {
-	case in.Absent && (isSecret || !isShown):
+	case in.Absent && (isSecret || !in.InSetting):
 		in.Absent, in.Text, in.Items = false, inputs.Placeholder(name), map[string]string{name: value}
 	case in.Absent:
 		in.Absent, in.Text = false, value
-	case (isSecret || !isShown) && (old != nil || in.Text == ""):
+
+	// The container's variable is enough, or a setting would show a password.
+	case (isSecret || !isInserted) && (old != nil || in.Text == ""):
 		return false
 	case value == in.Text:
 		in.Override = nil

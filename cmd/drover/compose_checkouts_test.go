@@ -210,12 +210,12 @@ func TestRetryAfterARevertNeedsTheAddedSecrets(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t, withSimulatedContainers).ready()
 		h.pipe("name: app:1", "image import -", 0, "Imported")
-		h.inTemp("mkdir shop; cd shop; echo '*.env' >.gitignore; echo A=1 >app.env; echo B=1 >.env\n" +
+		h.inTemp("mkdir shop; cd shop; echo '*.env' >.gitignore; echo A=1 >app.env\n" +
 			writeShop("env_file: app.env, environment: {S: '${SESSION_SECRET:-dev}'}") +
 			"git init -q; commit .; git clone -q . ../clone")
 		h.pipe("", "apply -f $TMP/shop", 0, "")
 		h.inTemp("cd shop; echo NEW_KEY=sesame >>app.env; echo SESSION_SECRET=sesame >>.env")
-		h.pipe("", "apply -f $TMP/shop", 0, "")
+		h.pipe("", "apply -f $TMP/shop --update-secrets", 0, "")
 		h.pipe("", "job revert shop 0 --detach --yes", 0, "")
 
 		const refusal = "this checkout lacks: .env (SESSION_SECRET), app.env"
@@ -223,8 +223,9 @@ func TestRetryAfterARevertNeedsTheAddedSecrets(t *testing.T) {
 		h.pipe("", "job env set shop OTHER=1 --detach", 0, "")
 		h.pipe("", "apply -f $TMP/clone", 1, refusal)
 
-		// The holder decides to go without them.
-		h.inTemp("cd shop; echo A=1 >app.env; echo B=1 >.env")
+		// The holder can repeat the release, or go without its values.
+		h.pipe("", "apply -f $TMP/shop --dry-run", 0, "SESSION_SECRET")
+		h.inTemp("cd shop; echo A=1 >app.env; rm .env")
 		h.pipe("", "apply -f $TMP/shop", 0, "unchanged")
 		h.pipe("", "apply -f $TMP/clone", 0, "unchanged")
 	})

@@ -220,7 +220,8 @@ func (c refusalCase) run(h *storyCluster) {
 		if c.isLocal {
 			h.inTemp("git -C clone clean -fxq")
 		}
-		if res := h.applyClone(words); !c.isLocal {
+		res := h.applyClone(words)
+		if !c.isLocal {
 			check("Git", res.Cause, res.Error)
 		} else if after := stored(); res.Error != "" || after != before {
 			h.t.Errorf("Git: got %q, and the cluster went from %q to %q", res.Error, before, after)
@@ -250,7 +251,8 @@ func (h *storyCluster) joinWorker(edit func(*config.Config)) {
 	edit(&cfg)
 
 	worker := &storyCluster{t: h.t}
-	if err := worker.start(cfg, &agent.Membership{Token: invited.Token, Servers: []string{invited.Server}}); err != nil {
+	membership := &agent.Membership{Token: invited.Token, Servers: []string{invited.Server}}
+	if err := worker.start(cfg, membership); err != nil {
 		h.t.Fatal(err)
 	}
 	h.waitOutput("node status n2", 0, "ready")

@@ -78,10 +78,13 @@ func (v *variables) use(name, value string, found bool) (string, bool) {
 		u.unset = true
 	}
 
-	if found && kept.Override != nil && v.hide(name, value) == kept.Text {
-		return *kept.Override, true
+	switch {
+	case !found || kept.Override == nil || v.hide(name, value) != kept.Text:
+		return value, found
+	case api.HasReference(*kept.Override):
+		return v.mark(name, *kept.Override), true
 	}
-	return value, found
+	return *kept.Override, true
 }
 
 // isRemoved reports whether a commit has deleted the line of a variable that is not secret.

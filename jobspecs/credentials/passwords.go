@@ -7,8 +7,8 @@ import (
 )
 
 var (
-	// secretName matches more names than hasSecretSuffix. Each input variable of a job file is work for the user, but a stored
-	// secret is not.
+	// secretName matches more names than hasSecretSuffix. Each input variable of a job file is work for the user, but a
+	// stored secret is not.
 	secretName = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?i)PASSWORD|PASSWD|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|` +
 			`(API|APP|AUTH|ACCESS|PRIVATE|MASTER|LICENSE|ENCRYPTION|SIGNING|SHARED|JWT)KEY|(DB|ROOT|ADMIN|USER)PW|` +
