@@ -192,8 +192,9 @@ func (g *groupDiff) standInSpec(d *jobDiff, s *slot) *groupSpec {
 	case g.mayRunOlder(d, s):
 		return g.olderSpec()
 
-	// The fallback must not start on the data of a version in between, so that one returns.
-	case g.hasNewVersion() && s.onlySpec == nil && s.incumbent() != nil && !d.runsVersion(s.incumbent(), d.job):
+	// The fallback must not start on the data of a version in between, so that one returns. It may differ from the
+	// desired one only in its constraints.
+	case g.hasNewVersion() && s.onlySpec == nil && s.incumbent() != nil && s.incumbent().JobVersion != d.job.Version:
 		return g.incumbentSpec(d, s)
 	}
 	return nil

@@ -75,6 +75,7 @@ func TestLongHistories(t *testing.T) {
 		"all-at-once/full update-too-large force-drain",
 		"no-deployment/spare update@1 wrong-constraint@1 stop start",
 		"database/full update@1 update@1 update-too-large@5 update-too-large",
+		"volume/spare update@1 update@1 wrong-constraint@5 wrong-constraint",
 	} {
 		if o := replayNamed(t, history); len(o.violations) > 0 {
 			t.Errorf("%s:\n%s", history, o.trace.String())
