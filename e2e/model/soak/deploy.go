@@ -8,6 +8,7 @@ import (
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/jobfile"
+	"github.com/drover-io/drover/state"
 )
 
 // deploy changes the release of one task as `drover deploy --env` does.
@@ -18,7 +19,7 @@ func (t *trial) deploy(ctx context.Context, c *api.Client, w api.WriteOptions) (
 		return nil, err
 	}
 
-	req := deploy.JobGenerateRequest{Job: old.Job, Settings: deploy.JobSettings{
+	req := deploy.JobGenerateRequest{Job: old.Job, Level: state.MaxLevel, Settings: deploy.JobSettings{
 		Group: step.Want.Group(step.Group).Name, Task: step.Deployed.Name,
 		Env: map[string]string{"RELEASE": fmt.Sprint(step.Deployed.Release)},
 	}}

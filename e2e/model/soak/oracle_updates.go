@@ -118,6 +118,11 @@ func versionsDoNotOverlap(_ context.Context, t *trial) error {
 			continue
 		}
 
+		// While a before_deploy command runs, added replicas get the old version.
+		if t.step().Want.BeforeTask() != nil && u.new.Replicas > u.old.Replicas {
+			continue
+		}
+
 		old := map[string]bool{}
 		for _, p := range inGroup(t.before, u.old) {
 			old[p.allocID()] = true

@@ -87,6 +87,11 @@ func breakStarted(e *editor, earlier []Step) []Step {
 // withhold is like breakTask for a task that cannot start, so that the old version must keep serving in any group.
 func withhold(faults ...string) func(*editor, []Step) []Step {
 	return func(e *editor, earlier []Step) []Step {
+		// A sleeping group gets the version at once, and may then be rolled back together with its data.
+		if g := e.group; g.Scaling == ToZero && g.KeepsData() && !g.AutoRevert {
+			return nil
+		}
+
 		steps := breakTask(e, earlier)
 		t := find(e.group.Tasks, func(t *Task) bool { return t.Broken != "" })
 		if t == nil {
