@@ -127,7 +127,7 @@ func TestEnvChangesSurviveApplies(t *testing.T) {
 
 		h.pipe("", apply+" --no-local", 0, "API_KEY removed") // and not replaced with its default
 		h.wantEnv("shop", "web", want...)
-		h.pipe("", apply, 0, "keeps API_KEY, DB_PASSWORD, MODE, NEW, QUEUE")
+		h.pipe("", apply, 0, "keeps API_KEY, DB_PASSWORD, LEVEL, MODE, NEW, QUEUE")
 		h.pipe("", apply, 0, "unchanged")
 		h.wantEnv("shop", "web", want...)
 
