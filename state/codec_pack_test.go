@@ -336,11 +336,11 @@ RevertedJob: Namespace ID UndoneFrom Removed Migrated Prepare KeepGroups
 Preparation: ID Namespace JobID JobVersion TaskGroup Index NodeID Replaces Status CreateIndex ModifyIndex
 PreparationStatus: Ready Error Failed Download
 PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat
-Release: Origin Commit Dirty Builds Overrides Extended Notes Args Inputs Variables Project DefaultName Seeds Files
+Release: Origin Commit Dirty Builds Overrides Extended Notes Args Inputs Variables Project DefaultName Seeds Files Generation Creator
 Build: Digest Commit Dirty Project
 Project: Root Remote Subdir Path
 ProjectArgs: Files EnvFiles Profiles Scale HostPaths OneGroup
-Input: Kind Name Source Absent Digest Values Local Ignored Holders`
+Input: Kind Name Source Absent Digest Values Local Ignored Holders InSetting`
 
 func BenchmarkPack(b *testing.B) {
 	c := RegisterJob{RequestID: "r-1", Job: testJob("job-1", 1)}

@@ -40,15 +40,16 @@ type Release struct {
 	Inputs []Input     `json:",omitempty"` // set by the leader
 	// Variables is the path of the cluster variable with the values of the inputs that are variables.
 	Variables string `json:",omitempty"`
-	// Generation rises when an apply changes the inputs, and a revert returns to an earlier one. The leader sets it.
-	Generation uint64 `json:",omitempty"`
-	// Creator identifies the checkout that has made the first record, as in Input.Holders. The leader sets it.
-	Creator string `json:",omitempty"`
 
 	Project     Project           `json:",omitzero"`  // its directory
 	DefaultName bool              `json:",omitempty"` // the job is named after that directory
 	Seeds       map[string]string `json:",omitempty"` // digests of the files that volumes were filled from, by volume
 	Files       []string          `json:",omitempty"` // in writable mounts; the next release removes those it lacks
+
+	// Generation rises when an apply changes the inputs, and a revert returns to an earlier one. The leader sets it.
+	Generation uint64 `json:",omitempty"`
+	// Creator identifies the checkout that has made the first record, as in Input.Holders. The leader sets it.
+	Creator string `json:",omitempty"`
 }
 
 // Build records where an image was built from. It names the image's digest, so it never describes a later image.

@@ -35,13 +35,13 @@ type Input struct {
 	// Values is the path of the cluster variable with the contents of an env file or a secret.
 	Values string `json:",omitempty"`
 
-	// InSetting is set for a variable that the project inserts into a key other than environment.
-	InSetting bool `json:",omitempty"`
-
 	Local   bool `json:",omitempty"` // it is from a file that Git does not track, or from a person's shell
 	Ignored bool `json:",omitempty"` // Git ignores that file
 	// Holders identifies the checkouts whose last apply had these contents, by hashes of author and directory.
 	Holders []string `json:",omitempty"`
+
+	// InSetting is set for a variable that the project inserts into a key other than environment.
+	InSetting bool `json:",omitempty"`
 }
 
 // ValuePaths returns the paths of the cluster variables that belong to the record. A job need not read them.
