@@ -205,7 +205,7 @@ func (w *world) replaceData(r *state.SnapshotRestore, from state.RestoredSnapsho
 	}
 
 	// The user has given up the release that served, together with its data.
-	isOfServed := func(x write) bool { return x.image == w.served.image }
+	isOfServed := func(x write) bool { return release{x.image, x.release} == w.served }
 	if r.CreateIndex == w.askedAt && !slices.ContainsFunc(restored, isOfServed) {
 		w.served = release{}
 	}

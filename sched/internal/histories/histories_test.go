@@ -70,6 +70,7 @@ func TestLongHistories(t *testing.T) {
 		"ordered/spare update-crashing@6 stop@0 start crash",
 		"default/spare update@5 pause crash@0 update-unpreparable",
 		"default/spare update-failing@5 update-crashing update@1 revert-data",
+		"default/spare update-failing@5 update-crashing revert@2 revert-data",
 		"migration/spare scale-to-0 update",
 		"only-canary/spare update crash@0 update",
 		"all-at-once/full update-too-large force-drain",
