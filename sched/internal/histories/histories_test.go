@@ -71,6 +71,7 @@ func TestLongHistories(t *testing.T) {
 		"default/spare update@5 pause crash@0 update-unpreparable",
 		"default/spare update-failing@5 update-crashing update@1 revert-data",
 		"default/spare update-failing@5 update-crashing revert@2 revert-data",
+		"default/spare scale-to-0@0 update@2 revert-data update-crashing",
 		"migration/spare scale-to-0 update",
 		"only-canary/spare update crash@0 update",
 		"all-at-once/full update-too-large force-drain",

@@ -174,8 +174,13 @@ func poolEvents() []event {
 		{
 			name: "revert-data", applies: func(w *world) bool { return w.dataRevert() != nil },
 			act: func(w *world) {
-				w.askedAt, w.retired = w.snap.Index()+1, nil
+				w.askedAt = w.snap.Index() + 1
 				w.decide(*w.dataRevert())
+
+				// A revert to a version with a count of 0 does not ask for its release to run.
+				if w.wanted(mainGroup) > 0 {
+					w.retired = nil
+				}
 			},
 		},
 	}
