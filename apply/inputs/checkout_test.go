@@ -435,7 +435,13 @@ func TestMountedFileFollowsItsHolder(t *testing.T) {
 	if err := cluster.Merge(file("3"), Checkout{}, true); !strings.Contains(fmt.Sprint(err), "settings.php") {
 		t.Errorf("got %v", err)
 	}
-	if err := cluster.Merge(file("3"), Checkout{IsPipeline: true}, true); err != nil {
+
+	run := func(dir string) Checkout { return Checkout{Project: state.Project{Path: dir}, IsPipeline: true} }
+	if err := cluster.Merge(file("3"), run("a"), true); !strings.Contains(fmt.Sprint(err), "settings.php") {
+		t.Errorf("a pipeline replaces the owner's file: got %v", err)
+	}
+	built := &Kept{}
+	if err := errors.Join(built.Merge(file("1"), run("a"), true), built.Merge(file("2"), run("b"), true)); err != nil {
 		t.Errorf("a pipeline's build: %v", err)
 	}
 }

@@ -68,7 +68,8 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 			differing = append(differing, in)
 		}
 
-		isOwn := in.Local || (isFromShell(in) && !isOfRun)
+		isBuilt := from.IsPipeline && in.Kind == state.InputFile && in.Digest != ""
+		isOwn := (in.Local && !isBuilt) || (isFromShell(in) && !isOfRun)
 		if isOwn && !slices.Contains(in.Holders, from.id()) {
 			in.Holders = append([]string{from.id()}, in.Holders[:min(len(in.Holders), maxHolders-1)]...)
 		}
@@ -157,12 +158,15 @@ func (c Checkout) mayReplace(k *Kept, stored *api.Input, in api.Input) bool {
 // mayReplaceFile is mayReplace for a mounted file or directory. Only those that the job embeds have a digest.
 func (c Checkout) mayReplaceFile(k *Kept, stored *api.Input, in api.Input) bool {
 	switch {
-	case !in.Local || in.Digest == "" || c.IsPipeline: // a pipeline's are the output of its build
+	case !in.Local || in.Digest == "":
 		return true
 	case stored == nil || stored.Digest == "":
-		return !in.Ignored || c.isTrusted(k)
+		return !in.Ignored || c.IsPipeline || c.isTrusted(k)
 	}
-	return c.mayChange(stored)
+
+	// A pipeline replaces the output of a build, but not a file that a person holds, such as live settings.
+	isBuildOutput := len(stored.Holders) == 0 || strings.HasSuffix(in.Name, "/")
+	return (c.IsPipeline && isBuildOutput) || c.mayChange(stored)
 }
 
 // mayExport is mayReplace for a variable of the shell that replaces no secret.
