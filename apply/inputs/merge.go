@@ -68,9 +68,7 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 			differing = append(differing, in)
 		}
 
-		isBuilt := from.IsPipeline && in.Kind == state.InputFile && in.Digest != ""
-		isOwn := (in.Local && !isBuilt) || (isFromShell(in) && !isOfRun)
-		if isOwn && !slices.Contains(in.Holders, from.id()) {
+		if from.becomesHolder(in, isOfRun) && !slices.Contains(in.Holders, from.id()) {
 			in.Holders = append([]string{from.id()}, in.Holders[:min(len(in.Holders), maxHolders-1)]...)
 		}
 		merged = append(merged, in)
@@ -82,6 +80,13 @@ func (k *Kept) Merge(given []api.Input, from Checkout, isRecorded bool) error {
 	k.replace(merged)
 	k.creator, k.undone = cmp.Or(k.creator, from.id()), nil
 	return nil
+}
+
+// becomesHolder reports whether an input that the checkout applies is its own, and not that of a commit or of one run
+// of a pipeline.
+func (c Checkout) becomesHolder(in api.Input, isOfRun bool) bool {
+	isBuilt := c.IsPipeline && in.Kind == state.InputFile && in.Digest != ""
+	return (in.Local && !isBuilt) || (isFromShell(in) && !isOfRun)
 }
 
 // replace stores inputs, and keeps the values of the others.
