@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/drover-io/drover/state/feature"
 )
 
 // SetNetworkDefault sets the default network mode of containers and the NetworkSettings. Empty fields leave their
@@ -15,24 +17,39 @@ type SetNetworkDefault struct {
 	Time       int64
 	Encryption string `json:",omitempty"` // an Encryption constant
 	MTU        *int   `json:",omitempty"` // see NetworkSettings
+	// Automatic marks a change of the encryption by the leader. It has no effect once Snapshot.EncryptionChosen is
+	// true, and EncryptionPreferred does not make that true. From level 8 on.
+	Automatic bool `json:",omitempty"`
 }
 
 func (c SetNetworkDefault) info() commandInfo {
-	return commandInfo{kind: "SetNetworkDefault", level: 4, at: c.Time, request: c.RequestID,
+	level := 4
+	if c.Automatic {
+		level = feature.EncryptedPods
+	}
+	return commandInfo{kind: "SetNetworkDefault", level: level, at: c.Time, request: c.RequestID,
 		object: "network configuration"}
 }
 
 func (c SetNetworkDefault) apply(t *tx) (any, error) {
+	if c.Automatic && t.next.EncryptionChosen() { // an operator was faster
+		return Done{Index: t.index}, nil
+	}
+
 	keepsMode := c.Mode == "" && (c.Encryption != "" || c.MTU != nil)
 	if !keepsMode && c.Mode != NetworkBridge && c.Mode != NetworkHost {
 		return nil, fmt.Errorf("set the default network mode: must be %q or %q, got %q: %w",
 			NetworkBridge, NetworkHost, truncate(c.Mode, maxNameBytes), ErrInvalid)
 	}
-	settings, err := t.next.meta.Network.with(c)
+	settings, err := t.next.meta.Network.with(c, t.next.meta.Level)
 	if err != nil {
 		return nil, err
 	}
+
 	t.next.meta.Network = settings
+	if c.Encryption != "" {
+		t.next.meta.EncryptionInterim = c.Automatic && c.Encryption == EncryptionPreferred
+	}
 	if !keepsMode {
 		t.next.meta.PrivateNetwork = c.Mode == NetworkBridge
 	}

@@ -4,14 +4,16 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+
+	"github.com/drover-io/drover/state/feature"
 )
 
 // Encryption modes of the pod network.
 const (
-	// EncryptionPreferred encrypts traffic between nodes that both have WireGuard. A node that has used encryption
-	// never falls back to plaintext.
+	// EncryptionPreferred encrypts traffic between nodes that both can. A node that has used encryption never falls
+	// back to plaintext.
 	EncryptionPreferred = "preferred"
-	// EncryptionRequired also blocks the traffic of nodes without WireGuard.
+	// EncryptionRequired also blocks the traffic of nodes that cannot encrypt. It is the default.
 	EncryptionRequired = "required"
 	// EncryptionOff encrypts nothing, and makes the cluster forget which nodes have encrypted.
 	EncryptionOff = "off"
@@ -37,9 +39,10 @@ const (
 	AttrPathPeer = "network.path.peer"
 )
 
-// NetworkSettings configure the pod network of all nodes. The zero value is the default. From level 4 on.
+// NetworkSettings configure the pod network of all nodes. From level 4 on.
 type NetworkSettings struct {
-	Encryption string `json:",omitempty"` // EncryptionRequired or EncryptionOff; "" is EncryptionPreferred
+	// Encryption is an Encryption constant. Before level 8, EncryptionPreferred was the default and is stored as "".
+	Encryption string `json:",omitempty"`
 	// MTU limits the interfaces of allocations. With 0 each node uses the MTU of its own link less the overhead.
 	MTU int `json:",omitempty"`
 }
@@ -50,7 +53,13 @@ func (s *Snapshot) NetworkSettings() NetworkSettings { return s.meta.Network }
 // EncryptionMode returns one of the Encryption constants.
 func (s NetworkSettings) EncryptionMode() string { return cmp.Or(s.Encryption, EncryptionPreferred) }
 
-// digest returns a hash of the settings, or 0 for the default settings.
+// EncryptionChosen reports whether the encryption mode is final. Otherwise the cluster still has the default of a
+// release before level 8, which the leader replaces.
+func (s *Snapshot) EncryptionChosen() bool {
+	return s.meta.Network.Encryption != "" && !s.meta.EncryptionInterim
+}
+
+// digest returns a hash of the settings, or 0 for the zero value.
 func (s NetworkSettings) digest() uint64 {
 	if s == (NetworkSettings{}) {
 		return 0
@@ -61,12 +70,15 @@ func (s NetworkSettings) digest() uint64 {
 	return sum.Sum64()
 }
 
-// with returns the settings with the changes of a command.
-func (s NetworkSettings) with(c SetNetworkDefault) (NetworkSettings, error) {
+// with returns the settings with the changes of a command, in a cluster of the given feature level.
+func (s NetworkSettings) with(c SetNetworkDefault, level int) (NetworkSettings, error) {
 	switch c.Encryption {
 	case "":
 	case EncryptionPreferred:
-		s.Encryption = ""
+		s.Encryption = c.Encryption
+		if level < feature.EncryptedPods {
+			s.Encryption = ""
+		}
 	case EncryptionRequired, EncryptionOff:
 		s.Encryption = c.Encryption
 	default:

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 )
@@ -37,5 +38,23 @@ func TestNodeKeepsItsKeyUntilEncryptionIsOff(t *testing.T) {
 	h.must(SetNetworkDefault{Encryption: EncryptionOff})
 	if got := h.snap().KeepNetKey(podNode("n1")); got.NetKey != "" {
 		t.Errorf("with encryption off the node keeps the key %q", got.NetKey)
+	}
+}
+
+func TestLeaderReplacesOnlyTheOldDefaultEncryption(t *testing.T) {
+	automatic := func(mode string) SetNetworkDefault { return SetNetworkDefault{Encryption: mode, Automatic: true} }
+	for _, chosen := range []string{"", EncryptionOff, EncryptionPreferred} {
+		h := newTestStore(t)
+		h.must(RaiseLevel{Term: testTerm, Level: 7})
+		h.mustFail(automatic(EncryptionRequired), ErrLevel)
+		h.must(RaiseLevel{Term: testTerm, Level: 8})
+		h.must(automatic(EncryptionPreferred))
+		h.must(SetNetworkDefault{Encryption: chosen, MTU: new(1300)})
+		h.must(automatic(EncryptionRequired))
+
+		want := cmp.Or(chosen, EncryptionRequired)
+		if s := h.snap(); s.NetworkSettings().Encryption != want || !s.EncryptionChosen() {
+			t.Errorf("after the choice %q: got %+v, want %s for good", chosen, s.NetworkSettings(), want)
+		}
 	}
 }

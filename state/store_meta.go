@@ -30,6 +30,7 @@ type metaRow struct {
 	Relays             *[]Relay         `json:",omitempty"` // a pointer keeps the row comparable; from level 5 on
 	Scopes             *entryScopes     `json:",omitempty"` // likewise
 	Passive            *passiveState    `json:",omitempty"` // see Snapshot.Passive; from level 6 on
+	EncryptionInterim  bool             `json:",omitempty"` // see Snapshot.EncryptionChosen; from level 8 on
 }
 
 func (m *metaRow) info() tableInfo {
@@ -159,6 +160,8 @@ type RaiseLevel struct {
 	PodRange string `json:",omitempty"`
 	// NewCluster gives the cluster the defaults of a new one, see Snapshot.IsNew. Only with a Level of 4 or more.
 	NewCluster bool `json:",omitempty"`
+	// Encryption is the Encryption constant for the pod network of a new cluster. Only with a Level of 8 or more.
+	Encryption string `json:",omitempty"`
 }
 
 func (c RaiseLevel) info() commandInfo {
@@ -228,6 +231,13 @@ func (c RaiseLevel) apply(t *tx) (any, error) {
 	}
 	if c.NewCluster && c.Level >= 4 && t.next.IsNew() {
 		meta.PrivateNetwork = true
+	}
+	if c.Encryption != "" && c.Level >= feature.EncryptedPods && t.next.IsNew() {
+		settings, err := meta.Network.with(SetNetworkDefault{Encryption: c.Encryption}, c.Level)
+		if err != nil {
+			return nil, err
+		}
+		meta.Network = settings
 	}
 	meta.Level = max(meta.Level, c.Level)
 	t.migrate(before, meta.Level)

@@ -131,6 +131,7 @@ const (
 	BackupDefaults    = 8 // a new cluster takes snapshots of its state, and data without a backup is a problem
 	ConsistentBackups = 8 // a backup records whether a directory changed while it was read
 	DefaultSnapshots  = 8 // pool volumes get a daily snapshot, and one before each update of a writer
+	EncryptedPods     = 8 // the pod network requires encryption, unless an operator has chosen otherwise
 	FailFastRequests  = 8 // a request can make its deployment fail fast, whatever the job says
 	GrowingVolumes    = 8 // a new volume without a size is a pool volume that its node grows
 	Healing           = 8 // a release that crashes before it has acknowledged a write is undone with its data
