@@ -141,6 +141,8 @@ type Job struct {
 	DeclaredCounts map[string]int `json:",omitempty"`
 	// Paused keeps releases from starting a GroupSchedule's job that a user has stopped. From level 8 on.
 	Paused bool `json:",omitempty"`
+	// ClosesRoutedPorts enables ClosedPorts. Set by the cluster. From level 8 on.
+	ClosesRoutedPorts bool `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -287,17 +289,6 @@ type DNSConfig struct {
 	Servers  []string `json:",omitempty"`
 	Searches []string `json:",omitempty"`
 	Options  []string `json:",omitempty"`
-}
-
-// Port is one port of a Network.
-type Port struct {
-	Label string `diff:",label"`
-	Value int    `json:",omitempty" diff:"static"` // the static host port; 0 for a dynamic one
-	To    int    `json:",omitempty"`               // the port inside the allocation; 0 or -1 means the host port
-	// HostNetwork selects the node address to bind; "" means the node's main address. From level 3 on.
-	HostNetwork string `json:",omitempty"`
-	// Protocol is PortTCP or PortUDP; "" publishes both. From level 6 on.
-	Protocol string `json:",omitempty"`
 }
 
 // Restart modes, which apply when the attempts of an interval are exhausted.
@@ -487,6 +478,7 @@ func (j *Job) ClearClusterFields() {
 	j.Origin, j.AdoptedPods, j.OneOff = nil, nil, nil
 	j.ImagePlatforms, j.ScheduleOf, j.TriedImages = nil, "", nil
 	j.FailFastRequested, j.DeclaredCounts, j.Paused = false, nil, false
+	j.ClosesRoutedPorts = false
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

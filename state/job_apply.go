@@ -280,6 +280,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j.AdoptedPods = t.next.adoptedPods(old, &j)
 	j.ImagePlatforms = t.next.PlatformsFor(spec)
 	j.TriedImages = t.next.triedImages(old, &j)
+	j.ClosesRoutedPorts = t.next.closesRoutedPorts(&j)
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {
 		j.Version = versions[0].Version + 1
@@ -305,6 +306,7 @@ func (t *tx) registerVersion(old, spec *Job, scales bool, why cause.Code) Regist
 	if scales && old != nil && !old.Stop {
 		j.PodVariables = old.PodVariables // new values would start a deployment, even during a pause
 		j.FailFastRequested = old.FailFastRequested && old.Rollout != nil && !old.Rollout.Ended()
+		j.ClosesRoutedPorts = old.ClosesRoutedPorts // an autoscaler must not cut off clients
 	}
 	if t.next.meta.Level >= feature.KeptOperations {
 		j.DeclaredCounts = declaredCountsFor(old, spec, scales)

@@ -21,6 +21,9 @@ type NetIsolation struct {
 	Untrusted []string `json:",omitempty"`
 	// Ambiguous lists the namespaces whose names resolve only for their own tasks.
 	Ambiguous []string `json:",omitempty"`
+
+	// ClosedPorts is nil unless a job has ClosesRoutedPorts. Level 7 agents ignore it.
+	ClosedPorts *NetClosedPorts `json:",omitempty"`
 }
 
 // IsolatedPod is an allocation that has its own IP address in an isolated namespace.
@@ -37,8 +40,19 @@ func (s *Snapshot) IsIsolated(namespace string) bool {
 	return n != nil && n.Isolated
 }
 
-// NetIsolation returns the allocations of the isolated namespaces, including those that are starting or stopping.
+// NetIsolation returns what nodes need to decide which pods may connect to which.
 func (s *Snapshot) NetIsolation() *NetIsolation {
+	i := s.namespaceIsolation()
+	if i.ClosedPorts = s.netClosedPorts(); i.ClosedPorts != nil {
+		digest := newHasher()
+		_ = json.NewEncoder(digest).Encode(i.ClosedPorts) // never fails
+		i.Digest += digest.Sum64()
+	}
+	return i
+}
+
+// namespaceIsolation returns the allocations of the isolated namespaces, including those that are starting or stopping.
+func (s *Snapshot) namespaceIsolation() *NetIsolation {
 	all := map[string][]IsolatedPod{}
 	for n := range tableOf[Namespace](s).all() {
 		if n.Isolated {

@@ -65,7 +65,8 @@ type Node struct {
 	Number int `json:",omitempty"`
 	// MTU is the MTU of the link to other nodes, or 0 if the node has no pod network. From level 3 on.
 	MTU int `json:",omitempty"`
-	// HostNetworks maps the name of each host network to the node's address in it. From level 3 on.
+	// HostNetworks maps the name of each host network to the node's address in it. Each IPv4 address of the machine is
+	// also a host network, whose name is the address. From level 3 on.
 	HostNetworks map[string]string `json:",omitempty"`
 	// SharedIndex is the Raft index at which the node last queued for its floating IP, see Snapshot.Holders. From level
 	// 3 on.

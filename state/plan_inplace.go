@@ -40,8 +40,9 @@ func (t *tx) updatesInPlace(from, to *Job, group string) bool {
 
 	before, after := from.Group(group), to.Group(group)
 	changesPod := after.Pod != nil && !(sameJSON(before.Pod, after.Pod) && sameJSON(before.Volumes, after.Volumes))
+	closesPorts := to.ClosesRoutedPorts && !from.ClosesRoutedPorts && after.hasDynamicService()
 	return changesPod || !slices.Equal(before.AllowFrom(), after.AllowFrom()) || !SameWatch(from, to, group) ||
-		t.changesClientStop(from, to, group)
+		t.changesClientStop(from, to, group) || closesPorts
 }
 
 // finishedWithoutPod reports whether an allocation is the result of a batch group that has gained its pod block since.

@@ -140,6 +140,7 @@ const (
 	OlderVersionMoves = 8 // a group with max_parallel = 0 is moved and healed with the version that it runs
 	ReleaseRecords    = 8 // job versions have a state.Release, and each one in a stack is a version of the stack
 	Restarts          = 8 // the leader carries out restarts of jobs and rebalancings
+	RoutedPorts       = 8 // the dynamic port of a routed service accepts only the cluster
 	SourcePauses      = 8 // a revert pauses a Git source, and so does a first commit that changes what runs
 	TimeoutFailures   = 8 // an allocation that exceeds max_run_duration has failed
 	UndoDelete        = 8 // a deleted volume can be adopted again for a week

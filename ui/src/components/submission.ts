@@ -56,6 +56,7 @@ const nonSpecFields = new Set([
   "FailFastRequested",
   "DeclaredCounts",
   "Paused",
+  "ClosesRoutedPorts",
   "Hold",
   "OneOff",
   "Origin",

@@ -1,0 +1,183 @@
+package state
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/drover-io/drover/state/feature"
+	"github.com/drover-io/drover/state/internal/stabletext"
+	"github.com/drover-io/drover/state/internal/traefik"
+)
+
+// A route may demand a password, or admit only some addresses. So that its clients cannot go around it, a dynamic port
+// that leads to a routed service accepts only the cluster. A static port stays open, because the job asks for it.
+
+// closesRoutedPorts returns Job.ClosesRoutedPorts for a new version.
+func (s *Snapshot) closesRoutedPorts(j *Job) bool {
+	mayClose := func(g TaskGroup) bool { return g.hasDynamicService() }
+	return s.meta.Level >= feature.RoutedPorts && slices.ContainsFunc(j.TaskGroups, mayClose)
+}
+
+func (g *TaskGroup) hasDynamicService() bool {
+	return len(g.network().DynamicPorts) > 0 && len(g.AllServices()) > 0
+}
+
+// ClosedPorts returns the ports of an allocation of this job version that accept only the cluster. It reads the job,
+// and not the routes in effect, so that the ports are also closed while the allocation starts and stops. n is the
+// allocation's node, and config may be nil.
+func (j *Job) ClosedPorts(a *Alloc, n *Node, config *IngressConfig) (closed []AllocPort) {
+	if j == nil || !j.ClosesRoutedPorts {
+		return nil
+	}
+	g := j.Group(a.TaskGroup)
+	if g == nil || len(g.network().DynamicPorts) == 0 {
+		return nil
+	}
+
+	var targets []string
+	for _, def := range g.AllServices() {
+		targets = append(targets, def.routeTargets(j.ServiceVariables(g, def.TaskName, a, n), config)...)
+	}
+
+	for _, p := range a.Ports {
+		isDynamic := slices.ContainsFunc(g.network().DynamicPorts, func(d Port) bool { return d.Label == p.Label })
+		if isDynamic && slices.ContainsFunc(targets, func(target string) bool { return a.leadsTo(p, target) }) {
+			closed = append(closed, p)
+		}
+	}
+	return closed
+}
+
+// routeTargets returns the ports that the routes of a service may reach, as labels or numbers. "" stands for a port
+// that the image determines. The result is empty if the service has no route.
+func (s *Service) routeTargets(lookup func(string) (string, bool), config *IngressConfig) (targets []string) {
+	if s.Ingress != nil {
+		targets = append(targets, s.PortLabel)
+	}
+
+	for _, written := range [][]string{s.Tags, s.CanaryTags} {
+		tags := slices.Clone(written)
+		for i := range tags {
+			tags[i] = interpolate(tags[i], lookup)
+		}
+		if slices.ContainsFunc(tags, traefik.IsFabioTag) {
+			targets = append(targets, s.PortLabel)
+		}
+
+		for _, set := range config.Split(tags) {
+			if readTags(s.Name, set.Tags) == nil {
+				continue
+			}
+			named := taggedPorts(set.Tags)
+			if s.PortLabel != "" || len(named) == 0 {
+				named = append(named, s.PortLabel)
+			}
+			targets = append(targets, named...)
+		}
+	}
+	return targets
+}
+
+// taggedPorts returns the ports of the backends that Traefik tags name.
+func taggedPorts(tags []string) (ports []string) {
+	for _, tag := range tags {
+		key, value, _ := strings.Cut(tag, "=")
+		key = stabletext.ToLower(strings.TrimSpace(key))
+		if strings.HasPrefix(key, "traefik.") && strings.HasSuffix(key, ".server.port") || key == "traefik.port" {
+			ports = append(ports, strings.TrimSpace(value))
+		}
+	}
+	return ports
+}
+
+// leadsTo reports whether one of the allocation's ports reaches the same socket as a result of routeTargets. A target
+// that is neither a label nor a number may be any port.
+func (a *Alloc) leadsTo(p AllocPort, target string) bool {
+	number, err := strconv.Atoi(target)
+	for _, named := range a.Ports {
+		if named.Label == target || named.HostPort == number {
+			if named.To == p.To && protocolsOverlap(named.Protocol, p.Protocol) {
+				return true
+			}
+			err = nil
+		}
+	}
+	return err != nil || p.To == number
+}
+
+// NetClosedPorts holds what nodes need to tell the cluster's connections to closed ports from all others. It is
+// immutable.
+type NetClosedPorts struct {
+	// Addresses has the addresses of each node besides NetNode.HostIP, by node number.
+	Addresses map[int][]netip.Addr `json:",omitempty"`
+	// Pods lists the closed ports of the pods that have a network policy. The pods of other nodes connect to them
+	// through the pod network, because they would otherwise pass for their node.
+	Pods []IsolatedPod `json:",omitempty"`
+}
+
+// netClosedPorts returns nil if no job closes ports.
+func (s *Snapshot) netClosedPorts() (c *NetClosedPorts) {
+	for j := range s.Jobs() {
+		if !s.mayClosePorts(j) {
+			continue
+		}
+		c = cmp.Or(c, &NetClosedPorts{})
+		c.Pods = append(c.Pods, s.closedPods(j)...)
+	}
+	if c == nil {
+		return nil
+	}
+	slices.SortStableFunc(c.Pods, func(a, b IsolatedPod) int { return cmp.Or(a.Node-b.Node, a.Slot-b.Slot) })
+
+	c.Addresses = map[int][]netip.Addr{}
+	for n := range s.Nodes() {
+		if others := n.otherAddresses(); len(others) > 0 && n.Number > 0 && !n.Removed() {
+			c.Addresses[n.Number] = others
+		}
+	}
+	return c
+}
+
+// mayClosePorts reports whether a job closes ports, or did so in the version that its deployment replaces.
+func (s *Snapshot) mayClosePorts(j *Job) bool {
+	if j.ClosesRoutedPorts || j.Rollout == nil || j.Rollout.Status == RolloutSuccessful {
+		return j.ClosesRoutedPorts
+	}
+	return slices.ContainsFunc(s.JobVersions(j.Namespace, j.ID), func(v *Job) bool { return v.ClosesRoutedPorts })
+}
+
+// closedPods returns a job's part of NetClosedPorts.Pods.
+func (s *Snapshot) closedPods(j *Job) (pods []IsolatedPod) {
+	hasPolicy := func(g TaskGroup) bool { return g.Callers(j.Namespace) != nil }
+	versionHasPolicy := func(v *Job) bool { return slices.ContainsFunc(v.TaskGroups, hasPolicy) }
+	if !slices.ContainsFunc(s.JobVersions(j.Namespace, j.ID), versionHasPolicy) {
+		return nil
+	}
+
+	for a := range s.AllocsByJob(j.Namespace, j.ID) {
+		n := s.Node(a.NodeID)
+		if n == nil || n.Number == 0 || a.Slot == 0 || a.TerminalClient() {
+			continue
+		}
+
+		closed := Alloc{Ports: s.JobVersion(j.Namespace, j.ID, a.JobVersion).ClosedPorts(a, n, s.IngressConfig())}
+		if all, udp := publishedPorts(n, &closed); len(all) > 0 {
+			pods = append(pods, IsolatedPod{NetPod: NetPod{n.Number, int(a.Slot)}, Ports: all, UDPPorts: udp})
+		}
+	}
+	return pods
+}
+
+// otherAddresses returns the addresses besides HostIP from which the node may connect to others, in ascending order.
+func (n *Node) otherAddresses() (all []netip.Addr) {
+	for _, text := range n.HostNetworks {
+		if ip, err := netip.ParseAddr(text); err == nil && ip.Is4() && !ip.IsLoopback() && text != n.HostIP {
+			all = append(all, ip)
+		}
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return slices.Compact(all)
+}
