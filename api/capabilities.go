@@ -18,9 +18,12 @@ const (
 	CapReadFS         Capability = "read-fs"
 	CapAllocExec      Capability = "alloc-exec" // run commands and write files in a task
 	CapVariables      Capability = "variables"  // access depends on the path of each variable
-	// CapAllocNodeExec is needed in addition to CapAllocExec for a raw_exec task.
+	// CapHostAccess is needed in addition to the other capabilities for a job that has access to its node: to submit or
+	// change it, and to write what it runs. It includes CapAllocNodeExec.
+	CapHostAccess Capability = "host-access"
+	// CapAllocNodeExec is needed in addition to CapAllocExec or CapReadFS for a job that has access to its node.
 	CapAllocNodeExec Capability = "alloc-node-exec"
-	// CapDeployContainers grants CapSubmitJob and CapDispatchJob, but only for jobs that have no access to the nodes.
+	// CapDeployContainers grants CapSubmitJob and CapDispatchJob.
 	CapDeployContainers Capability = "deploy-containers"
 
 	CapCSIRegisterPlugin Capability = "csi-register-plugin" // submit a job with a csi_plugin block
@@ -61,7 +64,7 @@ const (
 func NamespaceCapabilities() []Capability {
 	return []Capability{CapListJobs, CapParseJob, CapReadJob, CapSubmitJob, CapScaleJob, CapDispatchJob,
 		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec, CapAllocNodeExec, CapDeployContainers,
-		CapCSIListVolume, CapCSIReadVolume, CapCSIWriteVolume, CapCSIMountVolume, CapCSIRegisterPlugin}
+		CapCSIListVolume, CapCSIReadVolume, CapCSIWriteVolume, CapCSIMountVolume, CapCSIRegisterPlugin, CapHostAccess}
 }
 
 // InNamespaces reports whether c is granted per namespace.

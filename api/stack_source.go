@@ -17,7 +17,7 @@ type StackFollowRequest struct {
 	URL    string    `json:",omitempty"` // required for a new source
 	Branch string    `json:",omitempty"` // default "main"
 	Path   string    `json:",omitempty"` // default ".", the root of the repository
-	Policy string    `json:",omitempty"` // delegated to each apply; required for a new source
+	Policy string    `json:",omitempty"` // delegated to each apply, separated by commas; required for a new source
 	Args   *[]string `json:",omitempty"` // additional flags of `drover apply`
 
 	Insecure *bool   `json:",omitempty"` // allows git:// and http://

@@ -24,24 +24,6 @@ func (c *call) checkNodeExec(snap *state.Snapshot) error {
 		c.grant.Allows(api.CapAllocNodeExec, a.Namespace) {
 		return nil
 	}
-	task := ""
-	if c.rt.Name == "alloc.exec" {
-		task = c.query.Get("task")
-	}
-	if snap.Isolated(a, task) {
-		return c.checkExecUser(snap, a)
-	}
-	err := c.permissionDenied(api.CapAllocNodeExec, a.Namespace)
-	err.Message += ": raw_exec tasks run directly on their node"
-	return err
-}
-
-// checkExecUser lets a caller without alloc-node-exec choose the user of a command only in an unprivileged group.
-// Elsewhere the task's user may be all that protects the node.
-func (c *call) checkExecUser(snap *state.Snapshot, a *state.Alloc) error {
-	if c.query.Get("user") == "" {
-		return nil
-	}
 
 	own := snap.JobGroupOf(a)
 	job := *own.Job
@@ -52,7 +34,7 @@ func (c *call) checkExecUser(snap *state.Snapshot, a *state.Alloc) error {
 	}
 
 	err := c.permissionDenied(api.CapAllocNodeExec, a.Namespace)
-	err.Message += ": the command would run as another user, and the job uses " + uses[0]
+	err.Message += ": the job uses " + uses[0]
 	return err
 }
 

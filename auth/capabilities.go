@@ -32,8 +32,9 @@ func areas(p *state.ACLPolicy) []area {
 // capabilitiesByAccess returns the capabilities that each namespace access level grants, as in Nomad.
 func capabilitiesByAccess() map[string][]api.Capability {
 	read := []api.Capability{api.CapListJobs, api.CapParseJob, api.CapReadJob, api.CapVolumeRead}
-	write := slices.DeleteFunc(api.NamespaceCapabilities(),
-		func(c api.Capability) bool { return c == api.CapAllocNodeExec || c == api.CapCSIRegisterPlugin })
+	write := slices.DeleteFunc(api.NamespaceCapabilities(), func(c api.Capability) bool {
+		return c == api.CapHostAccess || c == api.CapAllocNodeExec || c == api.CapCSIRegisterPlugin
+	})
 	return map[string][]api.Capability{
 		state.AccessRead:  read,
 		state.AccessScale: append(slices.Clone(read), api.CapScaleJob),

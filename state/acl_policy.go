@@ -126,7 +126,7 @@ func AllowAll(name string) *ACLPolicy {
 	return &ACLPolicy{
 		Name: name, Node: AccessWrite, Agent: AccessWrite, Operator: AccessWrite, Image: AccessWrite,
 		Volume: AccessWrite,
-		Namespaces: []NamespaceRule{{Name: "*", Access: AccessWrite, Capabilities: []string{capNodeExec},
+		Namespaces: []NamespaceRule{{Name: "*", Access: AccessWrite, Capabilities: []string{capNodeExec, capHostAccess},
 			Variables: []VariableRule{{Path: "*",
 				Capabilities: []string{VariableList, VariableRead, VariableWrite, VariableDestroy}}}}},
 	}
@@ -286,7 +286,7 @@ func (c DeleteACLPolicy) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-const capExec, capNodeExec = "alloc-exec", "alloc-node-exec"
+const capExec, capNodeExec, capHostAccess = "alloc-exec", "alloc-node-exec", "host-access"
 
 // WithNodeExec upgrades a policy that was written below level 4: it returns a copy with alloc-node-exec added to each
 // rule that allows exec. Newer policies are returned unchanged. The decision depends on the policy and not on the
@@ -315,18 +315,6 @@ func (t *tx) migrateNodeExec() {
 			tableOf[ACLPolicy](t.next).put(t, p.WithNodeExec())
 		}
 	}
-}
-
-// Isolated reports whether a task of an allocation uses a driver other than raw_exec. If task is empty, this must hold
-// for every task.
-func (s *Snapshot) Isolated(a *Alloc, task string) bool {
-	j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if j == nil || j.Group(a.TaskGroup) == nil {
-		return false
-	}
-	return !slices.ContainsFunc(j.Group(a.TaskGroup).Tasks, func(t Task) bool {
-		return (task == "" || t.Name == task) && t.Driver == "raw_exec"
-	})
 }
 
 // MaxRulesBytes limits the size of a policy file.

@@ -258,15 +258,15 @@ func (s *Snapshot) usedByOthers(namespace string, ports []int) int {
 // othersRoute reports whether a job of another namespace has HTTP routes.
 func (s *Snapshot) othersRoute(namespace string) bool {
 	for other := range s.Jobs() {
-		if other.Namespace != namespace && other.InService() && s.usesProxy(other) {
+		if other.Namespace != namespace && other.InService() && s.UsesProxy(other) {
 			return true
 		}
 	}
 	return false
 }
 
-// usesProxy reports whether a job has routes that the reverse proxy serves.
-func (s *Snapshot) usesProxy(j *Job) (found bool) {
+// UsesProxy reports whether a job has routes that the reverse proxy serves.
+func (s *Snapshot) UsesProxy(j *Job) (found bool) {
 	c := s.tagRules()
 	c.budget = j.tagBudget()
 	j.eachService(func(_ *TaskGroup, def *Service) {

@@ -132,7 +132,7 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 	for _, m := range s.MissingEntryPoints(j) {
 		out = append(out, m.String())
 	}
-	if s.usesProxy(j) {
+	if s.UsesProxy(j) {
 		r.lent = s.lentFor(j)
 		r.lent.add(j.Namespace, j.middlewareTags(s.meta.Ingress, func(def *Service) []string { return def.Tags }))
 		out = slices.Concat(out, r.routeWarnings(j), s.interceptionWarnings(j))

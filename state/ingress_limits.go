@@ -131,7 +131,7 @@ func (s *Snapshot) UsesRouteShare(j *Job) bool {
 		return false
 	}
 	written := func(def *Service) []string { return def.Tags }
-	return j.routeCount() > 0 || len(j.middlewareTags(s.meta.Ingress, written)) > 0 || s.usesProxy(j)
+	return j.routeCount() > 0 || len(j.middlewareTags(s.meta.Ingress, written)) > 0 || s.UsesProxy(j)
 }
 
 // RouteBytes estimates the size of a namespace's routes with their middlewares. It stops counting beyond limit.

@@ -25,6 +25,10 @@ const AttrOutdatedAllocs = "unique.drover.outdated_allocs"
 // AttrForeignPorts lists the ports that the ingress leaves to other programs, such as "80/tcp,443/tcp".
 const AttrForeignPorts = "unique.network.ingress.foreign_ports"
 
+// AttrListeningPorts lists the ports that the host's programs listen on, such as "22/tcp,123/udp". Agents below level 8
+// do not report it.
+const AttrListeningPorts = "unique.network.listening_ports"
+
 // AttrMissingHostVolume returns the attribute that is set while the directory of a declared host_volume does not exist.
 // Unlike the other attributes in this file, the state machine reads it.
 func AttrMissingHostVolume(key string) string { return "unique.drover.missing_host_volume." + key }
