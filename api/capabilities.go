@@ -25,6 +25,8 @@ const (
 	CapAllocNodeExec Capability = "alloc-node-exec"
 	// CapDeployContainers grants CapSubmitJob and CapDispatchJob.
 	CapDeployContainers Capability = "deploy-containers"
+	// CapReadPasswords shows the values in the job of a Compose project. Without it, they read as Hidden.
+	CapReadPasswords Capability = "read-passwords"
 
 	CapCSIRegisterPlugin Capability = "csi-register-plugin" // submit a job with a csi_plugin block
 	CapCSIMountVolume    Capability = "csi-mount-volume"    // submit a job that mounts a CSI volume
@@ -33,6 +35,9 @@ const (
 	CapCSIReadVolume  Capability = "csi-read-volume"
 	CapCSIWriteVolume Capability = "csi-write-volume"
 )
+
+// Hidden replaces each value that requires CapReadPasswords. The cluster refuses a job that contains it.
+const Hidden = "(hidden: needs read-passwords)"
 
 // Cluster-wide capabilities of users.
 const (
@@ -64,7 +69,8 @@ const (
 func NamespaceCapabilities() []Capability {
 	return []Capability{CapListJobs, CapParseJob, CapReadJob, CapSubmitJob, CapScaleJob, CapDispatchJob,
 		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec, CapAllocNodeExec, CapDeployContainers,
-		CapCSIListVolume, CapCSIReadVolume, CapCSIWriteVolume, CapCSIMountVolume, CapCSIRegisterPlugin, CapHostAccess}
+		CapCSIListVolume, CapCSIReadVolume, CapCSIWriteVolume, CapCSIMountVolume, CapCSIRegisterPlugin,
+		CapHostAccess, CapReadPasswords}
 }
 
 // InNamespaces reports whether c is granted per namespace.

@@ -37,6 +37,9 @@ type ImageListItem struct {
 
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	Private    bool     `json:",omitempty"` // only the jobs of Namespaces can run it
+	Namespaces []string `json:",omitempty"`
 }
 
 // ImageView is an imported image with its nodes and jobs.
@@ -78,6 +81,8 @@ type ImageQuestion struct {
 	Platforms bool `json:",omitempty"`
 	// Local asks a node for the Volumes of an image that it has. Only servers can set it.
 	Local *LocalImage `json:",omitempty"`
+	// Namespace is set by the agent that receives the question. Its private images can answer.
+	Namespace string `json:"-"`
 }
 
 // LocalImage is an imported image with a Digest, or else the image of a task's container.

@@ -28,6 +28,16 @@ type CatalogUpdate struct {
 	Nodes                       []CatalogNode    // new and changed
 	Services                    []CatalogService // new and changed
 	Removed                     []uint64         // the hashes of the request that are outdated
+
+	// Limit is nil if Namespaces apply to all tasks and to the addresses of all nodes.
+	Limit *CatalogLimit `json:",omitempty"`
+}
+
+// CatalogLimit restricts CatalogUpdate.Namespaces to the processes of the agent's own host, and to the tasks of jobs
+// that had them before the limit existed.
+type CatalogLimit struct {
+	CreatedUpTo uint64   `json:",omitempty"` // the highest CreateIndex of such a job
+	Except      []string `json:",omitempty"` // the namespaces whose jobs do not count
 }
 
 // CatalogNode is an agent in the catalog.
@@ -64,6 +74,7 @@ type CatalogInstance struct {
 	Weights     state.ServiceWeights
 	Ready       bool
 	CreateIndex uint64
+	Compose     bool `json:",omitempty"` // it is from a Compose project, so its tags may require CapReadPasswords
 }
 
 // CatalogTokenRequest asks what a client of the catalog may see with its token.
@@ -78,6 +89,7 @@ const MaxCatalogToken = 8 << 10
 // CatalogGrant is what a token may see in the catalog.
 type CatalogGrant struct {
 	Namespaces []string // sorted; empty for an invalid token
+	Masked     []string `json:",omitempty"` // those of them in which the token lacks CapReadPasswords
 }
 
 // NodeCatalog waits for changes to the catalog. The update has no rows if nothing changed.

@@ -46,6 +46,10 @@ type Image struct {
 	CreatedAt   int64 // cluster time of the first import, nanoseconds since the Unix epoch
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// Private limits the image to the jobs of Namespaces, which are sorted. From level 8 on.
+	Private    bool     `json:",omitempty"`
+	Namespaces []string `json:",omitempty"`
 }
 
 // TaskImage returns the task's image reference. ok reports whether the cluster or a registry can resolve it, which
@@ -71,7 +75,7 @@ func (s *Snapshot) ImageCount() int { return tableOf[Image](s).count() }
 func (s *Snapshot) ImagesChangedAt() uint64 { return changedAt[Image](s) }
 
 // FindImage looks up an image by the reference's digest or, if it has none, by its name. It returns nil if the image
-// does not exist or was removed.
+// does not exist or was removed. Private images can have the same name, so use FindImageFor for a job's image.
 func (s *Snapshot) FindImage(ref ImageRef) *Image {
 	if ref.Digest != "" {
 		if img := s.Image(ref.Digest); img != nil && !img.Removed {
@@ -89,6 +93,10 @@ func (s *Snapshot) FindImage(ref ImageRef) *Image {
 
 // usesImage reports whether a job refers to an image by its digest or by one of its current names.
 func (j *Job) usesImage(img *Image) bool {
+	if !img.UsableBy(j.Namespace) {
+		return false
+	}
+
 	for i := range j.TaskGroups {
 		for k := range j.TaskGroups[i].Tasks {
 			text, ok := j.TaskGroups[i].Tasks[k].TaskImage()

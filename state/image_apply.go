@@ -7,8 +7,8 @@ import (
 	"github.com/drover-io/drover/state/feature"
 )
 
-// UpsertImage stores an image that an agent imported, and moves its names over from other images. Below level 6, an
-// image that is left without a name is removed unless a job uses it.
+// UpsertImage stores an image that an agent imported, and moves its names over from the images that no other namespace
+// uses. Below level 6, an image that is left without a name is removed unless a job uses it.
 type UpsertImage struct {
 	RequestID string `json:",omitempty"`
 	Image     *Image
@@ -20,6 +20,9 @@ func (c UpsertImage) info() commandInfo {
 	s := commandInfo{kind: "UpsertImage", level: 2, at: c.Time, request: c.RequestID}
 	if c.Image != nil {
 		s.object = "image " + c.Image.Digest
+		if c.Image.Private || len(c.Image.Namespaces) > 0 {
+			s.level = feature.PrivateImages
+		}
 	}
 	return s
 }
@@ -31,13 +34,18 @@ type RemoveImage struct {
 	Ref       ImageRef
 	Force     bool // remove it even if jobs use it
 	Time      int64
+	Namespace string `json:",omitempty"` // chooses among the images with the name; from level 8 on
 }
 
 func (c RemoveImage) info() commandInfo {
-	return commandInfo{
+	s := commandInfo{
 		kind: "RemoveImage", level: 2, at: c.Time, request: c.RequestID,
 		object: "image " + c.Ref.Name + "@" + c.Ref.Digest,
 	}
+	if c.Namespace != "" {
+		s.level = feature.PrivateImages
+	}
+	return s
 }
 
 // HoldImages reports the complete list of images that a node holds. The node stops being a holder of all other images.
@@ -138,6 +146,7 @@ func (c UpsertImage) apply(t *tx) (any, error) {
 		return Done{Index: t.index}, nil
 	case old != nil:
 		img.Names = sortedSet(append(slices.Clone(old.Names), img.Names...))
+		img.keepUsersOf(old)
 		img.CreatedAt = old.CreatedAt
 		img.CreateIndex = old.CreateIndex
 		img.Holders = append(slices.Clone(old.Holders), img.Holders...)
@@ -158,11 +167,11 @@ func (c UpsertImage) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// takeNames removes the names of img from all other images.
+// takeNames removes the names of img from the other images, except those that a namespace needs which cannot use img.
 func (t *tx) takeNames(img *Image) {
 	for _, other := range slices.Collect(t.next.Images()) {
 		taken := func(n string) bool { return slices.Contains(img.Names, n) }
-		if other.Digest == img.Digest || !slices.ContainsFunc(other.Names, taken) {
+		if other.Digest == img.Digest || !img.covers(other) || !slices.ContainsFunc(other.Names, taken) {
 			continue
 		}
 		o := *other
@@ -202,7 +211,7 @@ func (t *tx) retireImage(old *Image) {
 
 func (c RemoveImage) apply(t *tx) (any, error) {
 	ref := truncate(c.Ref.Name+c.Ref.Digest, maxImageNameBytes)
-	img := t.next.FindImage(c.Ref)
+	img := t.next.FindImageFrom(c.Namespace, c.Ref)
 	if img == nil {
 		return nil, fmt.Errorf("remove image %q: %w", ref, ErrNotFound)
 	}
@@ -296,6 +305,9 @@ func (t *tx) dropHolder(old *Image, nodeID string) {
 func (t *tx) putImage(img *Image) {
 	if len(img.Names) == 0 {
 		img.Names = nil
+	}
+	if len(img.Namespaces) == 0 {
+		img.Namespaces = nil
 	}
 	tableOf[Image](t.next).put(t, img)
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/state/feature"
@@ -67,6 +68,10 @@ type ImageScope struct {
 	Inherited []string `json:",omitempty"`
 	// Confined is Snapshot.ConfinesDownloads. Agents below level 5 ignore it.
 	Confined bool `json:",omitempty"`
+	// ChecksImports makes the node ask whether the namespace may use an imported image, unless the task names one of
+	// the digests in Imports. Those start without a server. From level 8 on.
+	ChecksImports bool     `json:",omitempty"`
+	Imports       []string `json:",omitempty"`
 }
 
 // ImageScope returns the scope for the allocations of a group, or nil below level 4.
@@ -85,7 +90,22 @@ func (s *Snapshot) ImageScope(j *Job, g *TaskGroup) *ImageScope {
 			}
 		}
 	}
+	if s.meta.Level >= feature.PrivateImages {
+		scope.ChecksImports, scope.Imports = true, s.usableImports(j.Namespace, g)
+	}
 	return scope
+}
+
+// usableImports returns the digests in a group's tasks that belong to imported images which a namespace may use.
+func (s *Snapshot) usableImports(namespace string, g *TaskGroup) (digests []string) {
+	for i := range g.Tasks {
+		text := g.Tasks[i].imageWithoutScheme()
+		digest := text[strings.LastIndexByte(text, '@')+1:]
+		if ValidDigest(digest) && s.FindImageFor(namespace, ImageRef{Digest: digest}) != nil {
+			digests = append(digests, digest)
+		}
+	}
+	return digests
 }
 
 // restoreImagesWithin is how long after a restore workers can add the images that the restored state lacks.

@@ -89,7 +89,7 @@ func (s *Snapshot) PlatformsFor(j *Job) (all []ImagePlatforms) {
 		if known != nil {
 			entry = *known
 		}
-		if img := s.FindImage(ImageRef{Digest: digest}); img != nil {
+		if img := s.FindImageFor(j.Namespace, ImageRef{Digest: digest}); img != nil {
 			entry.Platforms, entry.Indexed = sortedSet(slices.Concat(entry.Platforms, img.Platforms)), img.hasIndex()
 		}
 		if len(entry.Platforms) > 0 {

@@ -155,6 +155,7 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("delete namespace %q: %w", name, err)
 	}
 	t.removeInheritedImages(c.Name)
+	t.removeImageOwner(c.Name)
 	t.removeRegistryLogins(c.Name)
 	t.removeStackSources(c.Name)
 	t.revokeNamespaceAccess(t.next.Namespace(c.Name))

@@ -31,6 +31,7 @@ type metaRow struct {
 	Scopes             *entryScopes     `json:",omitempty"` // likewise
 	Passive            *passiveState    `json:",omitempty"` // see Snapshot.Passive; from level 6 on
 	EncryptionInterim  bool             `json:",omitempty"` // see Snapshot.EncryptionChosen; from level 8 on
+	CatalogReaders     uint64           `json:",omitempty"` // see Snapshot.CatalogReaders; from level 8 on
 }
 
 func (m *metaRow) info() tableInfo {
@@ -269,6 +270,8 @@ func (t *tx) migrate(before, level int) {
 	}
 	if before < 8 && level >= 8 {
 		t.adoptReleases()
+		t.adoptImageOwners()
+		t.noteCatalogReaders()
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,19 +12,19 @@ import (
 
 const (
 	// Domain starts the names of builds, and of all images in a Share.
-	Domain = "drover.local"
+	Domain = state.ImageDomain
 	// DefaultLimit is the default of Share.Limit.
 	DefaultLimit = 10 << 30
 	// MaxImages limits the images in a Share, so that it cannot take all of the cluster's 1,000.
 	MaxImages = 250
 
 	// BuildMark starts the source of an image that the CLI has built for a job.
-	BuildMark = "build of "
+	BuildMark = state.ImageBuildMark
 
 	// headroom covers the files of an archive that a Question omits, because they are small.
 	headroom = 1 << 20
 	// ownerMark separates the source of an image from its owner. An image outlives its names, but not its source.
-	ownerMark = "imported by namespace "
+	ownerMark = state.ImageOwnerMark
 )
 
 // Share is the part of the cluster's images that belongs to a namespace.
@@ -34,22 +33,16 @@ type Share struct {
 	Limit int64  // bytes
 }
 
-var notInName = regexp.MustCompile(`[^a-z0-9]+`)
-
 // Slug converts the name of a namespace or a job to a component of an image's name. Several names can have one slug.
-func Slug(name string) string {
-	return strings.Trim(notInName.ReplaceAllString(strings.ToLower(name), "-"), "-")
-}
+func Slug(name string) string { return state.ImageSlug(name) }
 
 // NamespaceOf returns NAMESPACE if a name has the form drover.local/NAMESPACE/NAME[:TAG], and otherwise "".
 func NamespaceOf(name string) string {
 	ref, err := state.ParseImage(name)
-	path, isLocal := strings.CutPrefix(ref.Name, Domain+"/")
-	namespace, _, isBelow := strings.Cut(path, "/")
-	if err != nil || ref.Digest != "" || !isLocal || !isBelow {
+	if err != nil || ref.Digest != "" {
 		return ""
 	}
-	return namespace
+	return ref.Namespace()
 }
 
 // Source returns the state.Image.Source of an image in the share.

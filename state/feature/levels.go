@@ -135,9 +135,12 @@ const (
 	FailFastRequests  = 8 // a request can make its deployment fail fast, whatever the job says
 	GrowingVolumes    = 8 // a new volume without a size is a pool volume that its node grows
 	Healing           = 8 // a release that crashes before it has acknowledged a write is undone with its data
+	HiddenPasswords   = 8 // read-job in a new policy does not show the values of a Compose project
 	KeptImageVolumes  = 8 // an image's VOLUME in a service with one replica is a volume
 	KeptOperations    = 8 // counts that a user has set, and schedules that a user has stopped, survive a release
 	OlderVersionMoves = 8 // a group with max_parallel = 0 is moved and healed with the version that it runs
+	PrivateCatalog    = 8 // the tasks of a new job see only their namespace in the Consul catalog
+	PrivateImages     = 8 // an imported build belongs to a namespace
 	ReleaseRecords    = 8 // job versions have a state.Release, and each one in a stack is a version of the stack
 	Restarts          = 8 // the leader carries out restarts of jobs and rebalancings
 	RoutedPorts       = 8 // the dynamic port of a routed service accepts only the cluster
