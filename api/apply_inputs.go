@@ -81,6 +81,9 @@ type Allow struct {
 	Secrets bool `json:",omitempty"`
 	// KeptSecrets keeps the stored values of Kubernetes Secrets instead: "secret_differs"; --keep-secrets.
 	KeptSecrets bool `json:",omitempty"`
+	// ClosedNetworks is a person's consent to close the projects of Plan.OpenProjects; --close-networks. Without it,
+	// they are applied and stay open.
+	ClosedNetworks bool `json:",omitempty"`
 }
 
 func inputRoutes() []Route {

@@ -9,6 +9,8 @@ type Plan struct {
 	Secrets  []PlannedSecret  `json:",omitempty"`
 	// Prerequisites lists what the cluster lacks for the jobs once their secrets are stored.
 	Prerequisites []state.Prerequisite `json:",omitempty"`
+	// OpenProjects lists the Compose projects from an earlier release whose networks still block nothing afterwards.
+	OpenProjects []state.JobKey `json:",omitempty"`
 }
 
 // PlanAction is what an apply does to a part of an application.

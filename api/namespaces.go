@@ -65,13 +65,18 @@ func (c *Client) Namespace(ctx context.Context, name string, q QueryOptions) (*N
 	return readInto[*NamespaceView](ctx, c, "namespace.read", name, q, nil)
 }
 
-// PutNamespace creates or updates a namespace.
+// PutNamespace creates or updates a namespace. Without n.Isolated, a new one is isolated, and an existing one keeps its
+// setting.
 func (c *Client) PutNamespace(ctx context.Context, n *state.Namespace, w WriteOptions) (*WriteResponse, error) {
-	// A request without Isolated keeps the stored value.
+	return writeInto[WriteResponse](ctx, c, "namespace.put", n.Name, w, nil, n)
+}
+
+// PutOpenNamespace is like PutNamespace, but turns isolation off.
+func (c *Client) PutOpenNamespace(ctx context.Context, n *state.Namespace, w WriteOptions) (*WriteResponse, error) {
 	explicit := struct {
 		*state.Namespace
 		Isolated bool
-	}{n, n.Isolated}
+	}{n, false}
 	return writeInto[WriteResponse](ctx, c, "namespace.put", n.Name, w, nil, explicit)
 }
 

@@ -10,6 +10,9 @@ type NetworkConfig struct {
 	DefaultMode string // network mode of containers whose job sets none: "bridge" or "host"
 	Encryption  string `json:",omitempty"` // pod network encryption: "preferred", "required" or "off"
 	MTU         *int   `json:",omitempty"` // MTU of allocation interfaces; 0 derives it from each node's link
+
+	// RehearsalOutbound lets the jobs of a passive cluster connect to the outside. It is nil in an active cluster.
+	RehearsalOutbound *bool `json:",omitempty"`
 }
 
 // JobDefaults holds the defaults that the cluster applies to jobs registered in a namespace.

@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/cause"
 )
 
 // ServicesOfNamespace lists the services of one namespace. The field names match Nomad's.
@@ -48,6 +49,30 @@ type ServiceFailover struct {
 	Doubtful bool `json:",omitempty"`
 }
 
+// ServiceAccess explains the connections of one group that provides a service.
+type ServiceAccess struct {
+	Job, Group string
+	// Networks lists the Compose networks whose services may connect. It is empty outside a closed project.
+	Networks  []string       `json:",omitempty"`
+	AllowJobs []state.JobKey `json:",omitempty"` // other jobs that may connect
+	Internal  bool           `json:",omitempty"` // it connects only to the services on its networks
+	// NoOutbound is set if it cannot reach the outside, because the cluster is passive.
+	NoOutbound bool `json:",omitempty"`
+
+	// Refused lists the groups that cannot connect, among the running jobs that the caller may read.
+	Refused []RefusedCaller `json:",omitempty"`
+	More    int             `json:",omitempty"` // number of those that are omitted
+}
+
+// RefusedCaller is a group whose connections to a service are refused.
+type RefusedCaller struct {
+	Namespace, Job, Group string
+	Cause                 cause.Code // NoSharedNetwork, InternalNetwork, NotListed or OtherNamespace
+
+	Line  string // the line that would allow it
+	Where string // the place for that line
+}
+
 func serviceRoutes() []Route {
 	return []Route{
 		{
@@ -61,6 +86,12 @@ func serviceRoutes() []Route {
 			Query:    []string{"all", "choose"},
 			Response: reflect.TypeFor[[]state.ServiceRegistration](),
 			Doc:      "list the ready allocations of a service; ?all includes the others and why they are not ready",
+		},
+		{
+			Name: "service.access", Method: get, Path: "/v1/service/{id}/access",
+			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true,
+			Response: reflect.TypeFor[[]ServiceAccess](),
+			Doc:      "list the jobs whose connections a service refuses, and the lines that would allow them",
 		},
 		{
 			Name: "alloc.services", Method: get, Path: "/v1/allocation/{id}/services",
@@ -89,6 +120,11 @@ func (c *Client) Service(
 	ctx context.Context, name string, all bool, q QueryOptions,
 ) ([]state.ServiceRegistration, QueryMeta, error) {
 	return readInto[[]state.ServiceRegistration](ctx, c, "service.read", name, q, allQuery(all))
+}
+
+// ServiceAccess explains who can connect to the groups of a service.
+func (c *Client) ServiceAccess(ctx context.Context, name string, q QueryOptions) ([]ServiceAccess, QueryMeta, error) {
+	return readInto[[]ServiceAccess](ctx, c, "service.access", name, q, nil)
 }
 
 // AllocationServices returns the ready services of an allocation. If all is set, it includes the others and why they

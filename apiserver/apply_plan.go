@@ -24,6 +24,9 @@ type decidedApply struct {
 
 // decideApply is the part that an apply and its dry run share. It writes nothing.
 func (c *call) decideApply(req *applyEnvelope, dryRun bool) (d decidedApply, err error) {
+	if err := c.checkMayClose(req.Allow); err != nil {
+		return d, err
+	}
 	if d.cmd, d.notes, err = c.parseApply(req); err != nil {
 		return d, err
 	}
@@ -136,6 +139,10 @@ func (c *call) checkPlacement(d *decidedApply, i int, allow api.Allow, dryRun bo
 // describe returns the plan of an apply. after has its result.
 func (c *call) describe(req *applyEnvelope, d decidedApply, after *state.Snapshot) api.Plan {
 	out := api.Plan{Secrets: req.secrets.plan}
+	if !req.Allow.ClosedNetworks {
+		out.OpenProjects = openProjects(after, jobsOf(d.cmd))
+	}
+
 	var routing *state.Routing
 	if d.views != nil {
 		routing = after.Routing(after.Lent(), c.canSee)
@@ -213,7 +220,7 @@ func (c *call) repeatApply(req *applyEnvelope, refusal error) (*api.ApplyRespons
 	}
 
 	c.index = index
-	return c.applyResponse(keysOf(jobs), req.Stops...), nil
+	return c.applyResponse(keysOf(jobs), req.Stops...), c.closeProjects(jobs, req.Allow)
 }
 
 func keysOf(jobs []*state.Job) (keys []state.JobKey) {

@@ -29,6 +29,7 @@ func (c *call) previewNamespaces(snap *state.Snapshot, req *applyEnvelope) (*sta
 				"the token may not change namespace %q", n.Name)
 		}
 
+		n.Isolated = n.Isolated || snap.IsolatedByDefault(n.Name)
 		err := n.Validate()
 		if err == nil {
 			snap, err = tryCommand(snap, state.PutNamespace{Namespace: &n, Time: c.s.b.Now()})

@@ -125,6 +125,9 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 		req.Submission = nil
 		res, err = c.register(job, req)
 	}
+	if err == nil {
+		err = c.closeProjects([]*state.Job{job}, req.Allow)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -100,7 +100,7 @@ func putNamespace(c *call, n *state.Namespace) (*api.WriteResponse, error) {
 		return nil, err
 	}
 	if sent.Isolated == nil {
-		n.Isolated = c.s.b.State.Snapshot().IsIsolated(n.Name)
+		n.Isolated = c.s.b.State.Snapshot().IsolatedByDefault(n.Name)
 	}
 	return c.commit(state.PutNamespace{RequestID: c.requestID, Namespace: n, Time: c.s.b.Now()})
 }

@@ -20,6 +20,7 @@ func serviceHandlers() handlers {
 		"service.list":   read(listServices, watchJobs),
 		"service.read":   read(readService, watchService),
 		"alloc.services": read(allocServices, watchAlloc),
+		"service.access": read(readServiceAccess, nil),
 		"name.read":      read(readName, nil),
 
 		"node-protocol.catalog":       withPeerBody(protoCatalog),

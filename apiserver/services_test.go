@@ -21,6 +21,7 @@ func (fixtureSets) Services() map[string]fixture {
 			return "web"
 		}, anyID: "an unknown service has no instances"},
 		"alloc.services":        {id: allocID, unknown: api.CodeNotFound},
+		"service.access":        {id: func(*matrix) string { return "web" }, unknown: api.CodeNotFound},
 		"name.read":             {id: func(*matrix) string { return "web" }, unknown: api.CodeNotFound},
 		"ingress.config.read":   {id: config, unknown: api.CodeNotFound},
 		"ingress.config.delete": {id: config, unknown: api.CodeNotFound},

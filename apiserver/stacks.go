@@ -213,6 +213,9 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	if err != nil {
 		return nil, applyError(err)
 	}
+	if err := c.closeProjects(jobsOf(cmd), req.Allow); err != nil {
+		return nil, err
+	}
 
 	out := c.applyResponse(keysOf(jobsOf(cmd)), cmd.Stops...)
 	out.Plan = c.describe(req, d, c.s.b.State.Snapshot())

@@ -8,6 +8,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apply"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/jobspecs/origin"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
@@ -70,7 +71,7 @@ func (c *call) checkVersion(job *state.Job, a appliedJSON, allow api.Allow) (
 ) {
 	snap := c.s.b.State.Snapshot()
 	v, kept, err := c.versionOf(snap, job, a, allow)
-	if err != nil {
+	if err := errs.First(err, c.checkMayClose(allow)); err != nil {
 		return nil, values, err
 	}
 	if values, err = c.keepEnvChanges(snap, job, a.Submission, v.Release()); err != nil {

@@ -72,6 +72,8 @@ func everyCommand() []Command {
 		SteerRestart{RequestID: "r", ID: "r", Resume: true, Time: 16},
 		AdvanceRestart{Term: 1, ID: "r", Steps: map[int]RestartStep{0: {Status: StepActive}}, Time: 16},
 		RequestFailFast{Namespace: "shop", JobID: "web", Version: 1, Time: 16},
+		CloseNetworks{Namespace: "shop", JobID: "web", Time: 16},
+		AllowOutbound{Allowed: true, Time: 16},
 		PutStackSource{RequestID: "r", Namespace: "shop", Name: "shop", Sealed: []byte("x"), Time: 16},
 		PauseStackSource{RequestID: "r", Namespace: "shop", Name: "shop", Resume: true, Time: 16},
 		DeleteStackSource{RequestID: "r", Namespace: "shop", Name: "shop", Time: 16},

@@ -112,7 +112,8 @@ func (t *tagParser) resolvePort(g *tagObject, to *RouteTarget) error {
 	for i := range offers {
 		o := &offers[i]
 		policy := o.Group.Callers(o.Namespace)
-		restricted := policy != nil || t.routing.snap.IsIsolated(o.Namespace)
+		job := t.routing.snap.Job(o.Namespace, o.JobID)
+		restricted := policy != nil || t.routing.snap.IsIsolated(o.Namespace) || (job != nil && job.NetworksClosed)
 		if restricted && o.Namespace != owner && !policy.lists(ServiceKey{t.namespace, t.service}) {
 			return fmt.Errorf("network.allow_from of service %q does not allow %s/%s", to.Service, t.namespace,
 				t.service)

@@ -143,6 +143,9 @@ type Job struct {
 	Paused bool `json:",omitempty"`
 	// ClosesRoutedPorts enables ClosedPorts. Set by the cluster. From level 8 on.
 	ClosesRoutedPorts bool `json:",omitempty"`
+	// NetworksClosed makes the networks of a Compose project block traffic. Set by the cluster for a new project and by
+	// CloseNetworks, and kept by its later versions and runs. From level 8 on.
+	NetworksClosed bool `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -478,7 +481,7 @@ func (j *Job) ClearClusterFields() {
 	j.Origin, j.AdoptedPods, j.OneOff = nil, nil, nil
 	j.ImagePlatforms, j.ScheduleOf, j.TriedImages = nil, "", nil
 	j.FailFastRequested, j.DeclaredCounts, j.Paused = false, nil, false
-	j.ClosesRoutedPorts = false
+	j.ClosesRoutedPorts, j.NetworksClosed = false, false
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

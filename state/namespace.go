@@ -30,6 +30,7 @@ type Namespace struct {
 	// Quota names the quota that its allocations, volumes and variables count against. From level 4 on.
 	Quota string `json:",omitempty"`
 	// Isolated makes groups without a network policy reject the allocations of other namespaces. From level 5 on.
+	// From level 8 on, it is the default of a new namespace.
 	Isolated bool `json:",omitempty"`
 	// ShortNames is an operator's decision on whether its DNS names resolve outside it even if they could be public
 	// ones. PutNamespace keeps the stored value if it is nil. From level 6 on.
@@ -164,15 +165,26 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
+// IsolatedByDefault returns Namespace.Isolated for a write that does not choose it.
+func (s *Snapshot) IsolatedByDefault(name string) bool {
+	if n := s.Namespace(name); n != nil {
+		return n.Isolated
+	}
+	return s.meta.Level >= feature.ClosedNetworks
+}
+
 // ensureNamespace creates a namespace if it does not exist, since a job file may name any namespace. A previously
 // deleted namespace gets its limits back.
-func (t *tx) ensureNamespace(name string) {
+func (t *tx) ensureNamespace(name string) { t.createNamespace(name, t.next.IsolatedByDefault(name)) }
+
+func (t *tx) createNamespace(name string, isolated bool) {
 	if t.next.meta.Level >= 3 && t.next.Namespace(name) == nil {
 		n := Namespace{Name: name}
 		if deleted := t.takeDeleted(name); deleted != nil {
 			n = deleted.Namespace
 			n.CreateIndex = 0
 		}
+		n.Isolated = n.Isolated || isolated
 		if t.next.meta.Level >= feature.ShortNames {
 			n.Origin, n.ShortNames = originUser, nil
 		}
@@ -183,7 +195,7 @@ func (t *tx) ensureNamespace(name string) {
 // adoptNamespaces creates the namespaces of existing jobs when the cluster reaches level 3.
 func (t *tx) adoptNamespaces() {
 	for j := range t.next.Jobs() {
-		t.ensureNamespace(j.Namespace)
+		t.createNamespace(j.Namespace, false)
 	}
 }
 
@@ -238,7 +250,8 @@ func (t *tx) revokeNamespaceAccess(n *Namespace) {
 	if t.next.meta.Level < 4 {
 		return
 	}
-	if n.Capabilities != nil || n.NodePoolConfiguration != nil || n.Quota != "" || n.Isolated {
+	losesIsolation := n.Isolated && t.next.meta.Level < feature.ClosedNetworks // afterwards, any new namespace has it
+	if n.Capabilities != nil || n.NodePoolConfiguration != nil || n.Quota != "" || losesIsolation {
 		row := deletedNamespace{*n}
 		row.Ingress = nil
 		row.CreateIndex = 0

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state/feature"
 )
 
-// NetIsolation holds what nodes need to keep namespaces apart. It is immutable.
+// NetIsolation holds what nodes need to keep namespaces and Compose networks apart. It is immutable.
 type NetIsolation struct {
 	Pods   map[string][]IsolatedPod `json:",omitempty"` // has a key for every isolated namespace
 	Digest uint64                   // 0 if the other fields are empty
@@ -24,6 +24,11 @@ type NetIsolation struct {
 
 	// ClosedPorts is nil unless a job has ClosesRoutedPorts. Level 7 agents ignore it.
 	ClosedPorts *NetClosedPorts `json:",omitempty"`
+
+	// Groups has those of the Compose projects in each namespace with a closed one. Level 7 agents ignore it.
+	Groups []NetGroup `json:",omitempty"`
+	// NoOutbound is Snapshot.NoOutbound. Level 7 agents ignore it.
+	NoOutbound bool `json:",omitempty"`
 }
 
 // IsolatedPod is an allocation that has its own IP address in an isolated namespace.
@@ -46,6 +51,12 @@ func (s *Snapshot) NetIsolation() *NetIsolation {
 	if i.ClosedPorts = s.netClosedPorts(); i.ClosedPorts != nil {
 		digest := newHasher()
 		_ = json.NewEncoder(digest).Encode(i.ClosedPorts) // never fails
+		i.Digest += digest.Sum64()
+	}
+
+	if i.Groups, i.NoOutbound = s.netGroups(), s.NoOutbound(); len(i.Groups) > 0 || i.NoOutbound {
+		digest := newHasher()
+		_ = json.NewEncoder(digest).Encode([]any{i.Groups, i.NoOutbound}) // never fails
 		i.Digest += digest.Sum64()
 	}
 	return i
@@ -78,11 +89,9 @@ func (s *Snapshot) namespaceIsolation() *NetIsolation {
 
 func (s *Snapshot) isolatedPods(namespace string) (pods []IsolatedPod) {
 	for j := range s.JobsByPrefix(namespace, "") {
-		for a := range s.AllocsByJob(namespace, j.ID) {
-			if n := s.Node(a.NodeID); n != nil && n.Number > 0 && a.Slot > 0 && !a.TerminalClient() {
-				all, udp := publishedPorts(n, a)
-				pods = append(pods, IsolatedPod{NetPod{n.Number, int(a.Slot)}, all, udp})
-			}
+		for a, pod := range s.podsOf(j) {
+			all, udp := publishedPorts(s.Node(a.NodeID), a)
+			pods = append(pods, IsolatedPod{pod, all, udp})
 		}
 	}
 	slices.SortStableFunc(pods, func(a, b IsolatedPod) int { return cmp.Or(a.Node-b.Node, a.Slot-b.Slot) })

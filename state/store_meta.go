@@ -39,6 +39,7 @@ func (m *metaRow) info() tableInfo {
 		command[InitCluster](), command[Lead](), command[RaiseLevel](), command[AllowEvictions](),
 		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](), command[SetNetworkDefault](),
 		command[SetWantedServers](), command[ConfigureIngress](), command[SetRelays](), command[ActivateCluster](),
+		command[AllowOutbound](),
 	}}
 }
 

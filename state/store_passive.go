@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -12,6 +13,8 @@ import (
 type passiveState struct {
 	Server string                  // ID of the server that restored the cluster
 	Former map[string]formerMember // the machines of the original, by ID
+
+	Outbound bool `json:",omitempty"` // see AllowOutbound; from level 8 on
 }
 
 // formerMember holds the addresses of a machine of the original. Its rows have none, so nothing can contact it.
@@ -32,6 +35,36 @@ const (
 // Passive reports whether the cluster was restored, and no user has said yet that it replaces the original. A passive
 // cluster must not affect the original, or any outside service that the original uses.
 func (s *Snapshot) Passive() bool { return s.meta.Passive != nil }
+
+// NoOutbound reports whether jobs must not connect to anything outside the cluster. Those of a passive cluster have the
+// original's secrets, and would send its mail and charge its customers a second time.
+func (s *Snapshot) NoOutbound() bool { return s.Passive() && !s.meta.Passive.Outbound }
+
+// AllowOutbound is an operator's decision on whether the jobs of a passive cluster may reach the outside.
+type AllowOutbound struct {
+	Allowed bool
+	Time    int64
+}
+
+func (c AllowOutbound) info() commandInfo {
+	return commandInfo{kind: "AllowOutbound", level: feature.PassiveOutbound, at: c.Time,
+		object: "network configuration"}
+}
+
+func (c AllowOutbound) apply(t *tx) (any, error) {
+	if !t.next.Passive() {
+		return nil, fmt.Errorf("set the outbound traffic of a rehearsal: this cluster is not passive: %w", ErrConflict)
+	}
+
+	p := *t.next.meta.Passive
+	p.Outbound = c.Allowed
+	t.next.meta.Passive = &p
+
+	for j := range t.next.Jobs() { // those on the host network may be waiting
+		t.markJob(rowKey(j.Namespace, j.ID))
+	}
+	return Done{Index: t.index}, nil
+}
 
 func (s *Snapshot) formerMembers() map[string]formerMember {
 	if !s.Passive() {

@@ -117,6 +117,14 @@ const (
 	CheckDamped   Code = "check_damped"    // it passes, but flap damping keeps its status
 )
 
+// Why a connection between allocations is refused.
+const (
+	NoSharedNetwork Code = "no_shared_network"
+	InternalNetwork Code = "internal_network" // the caller has only internal networks
+	NotListed       Code = "not_listed"       // by allow_from
+	OtherNamespace  Code = "other_namespace"  // the service's namespace is isolated
+)
+
 // Why a host has no certificate.
 const (
 	OverLimit     Code = "over_limit"

@@ -129,6 +129,7 @@ const (
 // Level 8 adds the fields and behavior marked "from level 8 on".
 const (
 	BackupDefaults    = 8 // a new cluster takes snapshots of its state, and data without a backup is a problem
+	ClosedNetworks    = 8 // Compose networks block traffic, and new namespaces are isolated
 	ConsistentBackups = 8 // a backup records whether a directory changed while it was read
 	DefaultSnapshots  = 8 // pool volumes get a daily snapshot, and one before each update of a writer
 	EncryptedPods     = 8 // the pod network requires encryption, unless an operator has chosen otherwise
@@ -141,6 +142,7 @@ const (
 	OlderVersionMoves = 8 // a group with max_parallel = 0 is moved and healed with the version that it runs
 	PrivateCatalog    = 8 // the tasks of a new job see only their namespace in the Consul catalog
 	PrivateImages     = 8 // an imported build belongs to a namespace
+	PassiveOutbound   = 8 // an operator can let the jobs of a passive cluster reach the outside
 	ReleaseRecords    = 8 // job versions have a state.Release, and each one in a stack is a version of the stack
 	Restarts          = 8 // the leader carries out restarts of jobs and rebalancings
 	RoutedPorts       = 8 // the dynamic port of a routed service accepts only the cluster

@@ -54,6 +54,7 @@ const nonSpecFields = new Set([
   "ScheduleOf",
   "TriedImages",
   "FailFastRequested",
+  "NetworksClosed",
   "DeclaredCounts",
   "Paused",
   "ClosesRoutedPorts",
