@@ -19,12 +19,22 @@ func networkHandlers() handlers {
 
 func readNetworkConfig(_ *call, snap *state.Snapshot) (*api.NetworkConfig, error) {
 	s := snap.NetworkSettings()
-	return &api.NetworkConfig{DefaultMode: snap.DefaultNetworkMode(), Encryption: s.EncryptionMode(), MTU: &s.MTU}, nil
+	out := &api.NetworkConfig{DefaultMode: snap.DefaultNetworkMode(), Encryption: s.EncryptionMode(), MTU: &s.MTU}
+	if snap.Passive() {
+		out.RehearsalOutbound = new(!snap.NoOutbound())
+	}
+	return out, nil
 }
 
 func setNetworkConfig(c *call, req *api.NetworkConfig) (*api.WriteResponse, error) {
 	if err := checkPodMTU(c.s.b.State.Snapshot(), req); err != nil {
 		return nil, err
+	}
+	if req.RehearsalOutbound != nil {
+		resp, err := c.commit(state.AllowOutbound{Allowed: *req.RehearsalOutbound, Time: c.s.b.Now()})
+		if err != nil || *req == (api.NetworkConfig{RehearsalOutbound: req.RehearsalOutbound}) {
+			return resp, err
+		}
 	}
 	return c.commit(state.SetNetworkDefault{RequestID: c.requestID, Mode: req.DefaultMode, Encryption: req.Encryption,
 		MTU: req.MTU, Time: c.s.b.Now()})

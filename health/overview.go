@@ -112,6 +112,7 @@ func (in Input) Overview(
 	o.checkSharedRoutes()
 	o.checkCertificates()
 	o.checkNamespaceNetworks()
+	o.checkProjectNetworks()
 	o.checkCatalog()
 	o.checkConditions()
 	o.checkPaths()

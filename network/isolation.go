@@ -11,9 +11,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// isolate makes the pods of isolated namespaces that have no network policy accept only their own namespace, the nodes
-// and external traffic. own holds the node's addresses.
-func (d *desiredState) isolate(cfg Config, table *state.NetTable, pods []Pod, own []netip.Addr) {
+// isolate makes the pods of isolated namespaces that have no network policy and no closed networks accept only their
+// own namespace, the nodes and external traffic. own holds the node's addresses.
+func (d *desiredState) isolate(cfg Config, table *state.NetTable, pods []projectPod, own []netip.Addr) {
 	isolation, members := table.Isolation, map[string][]netip.Addr{}
 	for namespace, all := range isolation.Pods {
 		for _, p := range all {
@@ -28,7 +28,7 @@ func (d *desiredState) isolate(cfg Config, table *state.NetTable, pods []Pod, ow
 	}
 
 	for _, p := range pods {
-		if _, isolated := isolation.Pods[p.Namespace]; !isolated || p.Callers != nil {
+		if _, isolated := isolation.Pods[p.Namespace]; !isolated || p.Callers != nil || p.followsNetworks() {
 			continue
 		}
 		pod := cfg.podAddr(p.Slot)
@@ -37,7 +37,6 @@ func (d *desiredState) isolate(cfg Config, table *state.NetTable, pods []Pod, ow
 			d.add(setAllowed, from, pod)
 		}
 	}
-	sortSets(d.sets)
 }
 
 // divert sends the connections of local pods to a remote pod's published ports through the pod network. They would
@@ -65,14 +64,29 @@ func (d *desiredState) divert(cfg Config, table *state.NetTable, p state.Isolate
 	}
 }
 
-// addIsolation calls isolate if any namespace is isolated. n.mu must be held.
+// addIsolation adds the rules of isolated namespaces, Compose networks and a passive cluster. n.mu must be held.
 func (n *Network) addIsolation(d *desiredState) error {
-	if n.table.Isolation == nil || len(n.table.Isolation.Pods) == 0 {
-		return nil
+	isolation := n.table.Isolation
+	projects := newProjectNetworks(n.cfg, isolation, n.localPods())
+	if isolation != nil && len(isolation.Pods) > 0 {
+		own, err := n.ownAddrs()
+		if err != nil {
+			return err
+		}
+		d.isolate(n.cfg, n.table, projects.local, own)
 	}
+
+	d.closeProjects(projects)
+	d.addVisitors(projects, isolation)
+	d.limitOutgoing(projects, n.table)
+	sortSets(d.sets)
+	return nil
+}
+
+func (n *Network) ownAddrs() ([]netip.Addr, error) {
 	addrs, err := n.host.AddrList(nil, netlink.FAMILY_V4)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-		return fmt.Errorf("list the node's addresses: %w", err)
+		return nil, fmt.Errorf("list the node's addresses: %w", err)
 	}
 
 	own := []netip.Addr{n.cfg.HostIP}
@@ -80,6 +94,5 @@ func (n *Network) addIsolation(d *desiredState) error {
 		ip, _ := netip.AddrFromSlice(a.IP)
 		own = append(own, ip.Unmap())
 	}
-	d.isolate(n.cfg, n.table, n.localPods(), own)
-	return nil
+	return own, nil
 }

@@ -79,6 +79,8 @@ type Pod struct {
 	JobVersion   uint64
 
 	DockerDNS bool // the node's DNS server is also reachable at 127.0.0.11
+
+	NetworksClosed bool // see state.Job; the table has the networks, and can close a pod that started open
 }
 
 // Network is the pod network of one node. It is safe for concurrent use.
@@ -363,9 +365,8 @@ func (n *Network) localPods() []Pod {
 
 // withAccess returns the pod with the network policy and the ports that a newer version of its job imposes on it.
 func (p Pod) withAccess(overrides []state.NetAccess) Pod {
-	job := state.JobKey{Namespace: p.Namespace, ID: p.JobID}
 	for _, x := range overrides {
-		if x.Job != job || x.Group != p.Group || x.Version < p.JobVersion {
+		if x.Job != p.job() || x.Group != p.Group || x.Version < p.JobVersion {
 			continue
 		}
 

@@ -143,11 +143,19 @@ func (d *desiredState) requireEdge(listeners []listener) {
 }
 
 // failoverPolicy returns a function that reports whether the group of a failover accepts a local pod, or nil if it
-// accepts all. It corresponds to addNetworkPolicy and isolate.
+// accepts all. It corresponds to addNetworkPolicy, closeProjects and isolate.
 func failoverPolicy(cfg Config, table *state.NetTable, f *state.NetFailover) func(Pod) bool {
 	if f.Callers != nil {
 		callers := callerPods(table, f.Callers)
 		return func(p Pod) bool { return slices.Contains(callers, state.NetPod{Node: cfg.Number, Slot: p.Slot}) }
+	}
+
+	if g := table.Isolation.Group(state.JobKey{Namespace: f.Namespace, ID: f.JobID}, f.Group); g != nil && g.Closed {
+		return func(p Pod) bool {
+			own := p.netGroup(table.Isolation)
+			isGuest := slices.Contains(g.Guests, state.NetPod{Node: cfg.Number, Slot: p.Slot})
+			return isGuest || (own != nil && g.SharesNetwork(own))
+		}
 	}
 
 	if table.Isolation != nil {

@@ -53,6 +53,9 @@ func sets() []nft.Set {
 		{Name: setRemapped, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setGuarded, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setAllowed, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
+		{Name: setVisitors, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
+		{Name: setLimited, KeyType: nft.TypeAddress, KeySize: 4},
+		{Name: setReachable, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
 		{Name: setFailover, KeyType: addressAndPort, KeySize: 8},
 		{Name: setFailoverCallers, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress, nft.TypePort), KeySize: 12},
 	}
@@ -94,7 +97,7 @@ func (c Config) chains() []chainSpec {
 		c.transitRules(nft.NoTrack))
 	dnat := c.dnatRules()
 	failures := append(c.unansweredRules(), resetRules()...)
-	return []chainSpec{
+	return append([]chainSpec{
 		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, append([]nft.Rule{
 			// Pod links have route_localnet for published ports, so the kernel would accept loopback addresses on them.
 			nft.Join(nft.NotInBy("lo"), nft.In(nft.Destination, loopback), nft.Drop),
@@ -145,7 +148,7 @@ func (c Config) chains() []chainSpec {
 		{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, c.snatRules()},
 		{nft.Chain{Name: "confine", Kind: "filter", Hook: unix.NF_INET_POST_ROUTING, Priority: 200},
 			c.confineOutgoing()},
-	}
+	}, c.outgoingChains()...)
 }
 
 // passRules returns the rules that mark forwarded packets for the chains of other programs.
@@ -196,6 +199,8 @@ func (c Config) snatRules() []nft.Rule {
 	return []nft.Rule{
 		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.From(self)),
 		nft.Join(nft.In(nft.Source, loopback), nft.In(nft.Destination, subnet), nft.From(self)),
+		// The pod's node cannot tell that a published port was used, unless the client looks like an external one.
+		nft.Join(c.visits(), nft.NotIn(nft.Destination, subnet), nft.From(c.podAddr(externalSlot))),
 		// External clients must not look like the node.
 		nft.Join(toRemotePods, nft.Marked(passMark), nft.From(c.podAddr(externalSlot))),
 		nft.Join(toRemotePods, nft.From(self)),
@@ -266,6 +271,7 @@ func (c Config) networkPolicyRules() []nft.Rule {
 		nft.Join(nft.Begun, nft.Return),
 		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.Return), // the pod itself
 		nft.Join(nft.Known(setAllowed, nft.Source, nft.Destination), nft.Return),
+		nft.Join(c.visits(), nft.Return),
 		nft.Join(slot(0), nft.Return), // a node
 		nft.Join(slot(externalSlot), allowsIngress, nft.Return),
 		nft.Join(nft.NotIn(nft.Source, c.Range), allowsIngress, nft.Return),

@@ -15,6 +15,13 @@ const (
 	setNodes   = "nodes"   // the other nodes from which unencrypted overlay packets are accepted
 	setGuarded = "guarded" // the local pods that have a network policy
 	setAllowed = "allowed" // allowed source and pod pairs; a pod paired with itself allows ingress
+	// The pairs of a local pod and a pod whose published ports it may use; see addVisitors.
+	setVisitors = "visitors"
+
+	setLimited = "limited" // the local pods whose outgoing connections are restricted
+	// The pairs of such a pod and an address that it may connect to. A pod paired with itself may reach all pods
+	// and its node.
+	setReachable = "reachable"
 
 	// The addresses and ports in the host network of other nodes to which a TCP ingress port leads.
 	setRelayed = "relayed"

@@ -6,7 +6,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// passiveFilter keeps a passive cluster from using the original's storage, and from repeating its runs and migrations.
+// passiveFilter keeps a passive cluster from using the original's storage, from repeating its runs and migrations,
+// and from starting tasks whose outgoing connections no node can block.
 type passiveFilter struct{}
 
 func (passiveFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
@@ -31,6 +32,10 @@ func (passiveFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
 	if len(spec.job.HookEvents()) > 0 && spec.job.SubmitTime <= snap.RestoredAt() {
 		return []reason{passiveCluster{"repeats no Helm hook"}}
 	}
+
+	if snap.NoOutbound() && slices.Contains(spec.group.NetworkModes(), state.NetworkHost) {
+		return []reason{passiveHostNetwork{}}
+	}
 	return nil
 }
 
@@ -40,4 +45,17 @@ func (passiveCluster) filter() string           { return filterPassive }
 func (r passiveCluster) text(*groupSpec) string { return "a passive cluster " + r.limit }
 func (passiveCluster) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return "unless this is a rehearsal, run `drover backup resume`", len(nodes)
+}
+
+type passiveHostNetwork struct{}
+
+func (passiveHostNetwork) filter() string { return filterPassive }
+
+func (passiveHostNetwork) text(*groupSpec) string {
+	return "a passive cluster starts no task on the host network, from which it could reach the outside"
+}
+
+func (passiveHostNetwork) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return "in a rehearsal, allow that with `drover operator network set-config --rehearsal-outbound`; otherwise, " +
+		"run `drover backup resume`", len(nodes)
 }

@@ -48,14 +48,20 @@ func TestPassiveFilter(t *testing.T) {
 	}
 	nfs, smb := share(state.VolumeTypeNFS), share(state.VolumeTypeSMB)
 
-	st.Check(t, st.Restored, waits, st.Cases[bool]{
+	mode := func(mode string) st.Change {
+		return func(c *st.Cluster) { c.Job.TaskGroups[0].Networks = []state.Network{{Mode: mode}} }
+	}
+
+	st.Check(t, st.All(st.Restored, mode(state.NetworkBridge)), waits, st.Cases[bool]{
 		true: {
 			"CSI volume": st.All(st.Passive, st.CSIVolume), "unfinished run": st.All(st.Passive, periodicParent),
 			"NFS": st.All(st.Passive, nfs), "SMB": st.All(st.Passive, smb),
 			"inline share": st.All(st.Passive, inlineShare), "share by name": st.All(st.Passive, nfs, byName),
 			"unfinished command": st.All(st.Passive, command), "unfinished hook": st.All(st.Passive, hook),
+			"host network": st.All(st.Passive, mode(state.NetworkHost)),
 		},
 		false: {
+			"active on the host": mode(state.NetworkHost), "no network": st.All(st.Passive, mode(state.NetworkNone)),
 			"active with shares": st.All(nfs, inlineShare),
 			"active":             st.CSIVolume, "pool volume": st.Passive,
 			"forced run":  st.All(st.Passive, periodicParent, forced),

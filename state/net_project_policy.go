@@ -29,10 +29,12 @@ type NetGroup struct {
 	Pods     []NetPod `json:",omitempty"` // includes those that are starting or stopping
 
 	// Closed is Job.NetworksClosed. Without it, the group is only a caller, and the other fields are empty.
-	Closed   bool     `json:",omitempty"`
-	Internal bool     `json:",omitempty"` // it connects only to the groups that share a network with it
-	Admits   []JobKey `json:",omitempty"` // see MetaAllowJobs
-	Guests   []NetPod `json:",omitempty"` // the pods of those jobs
+	Closed   bool `json:",omitempty"`
+	Internal bool `json:",omitempty"` // it connects only to the groups that share a network with it
+	// HasPolicy is set if it has Network.AllowFrom, which then decides alone who may connect.
+	HasPolicy bool     `json:",omitempty"`
+	Admits    []JobKey `json:",omitempty"` // see MetaAllowJobs
+	Guests    []NetPod `json:",omitempty"` // the pods of those jobs
 }
 
 // Covers reports whether a job is k, or a run or one-off job of it.
@@ -168,14 +170,15 @@ func (s *Snapshot) projectGroups(j *Job) (groups []NetGroup) {
 
 // newNetGroup returns a group of the project j, without its pods. job is the ID of the job that runs it.
 func (s *Snapshot) newNetGroup(j *Job, job, name string) NetGroup {
-	var services []Service
+	def := &TaskGroup{}
 	for _, v := range append([]*Job{j}, s.JobVersions(j.Namespace, j.ID)...) {
-		if def := v.Group(name); def != nil {
-			services = def.sharedServices()
+		if found := v.Group(name); found != nil {
+			def = found
 			break
 		}
 	}
 
+	services := def.sharedServices()
 	g := NetGroup{Job: JobKey{j.Namespace, job}, Group: name, Networks: joinedNetworks(services)}
 	if len(g.Networks) == 0 { // it was added to a converted job file, or its version does not record networks
 		g.Networks = j.allNetworks()
@@ -184,7 +187,8 @@ func (s *Snapshot) newNetGroup(j *Job, job, name string) NetGroup {
 		return g
 	}
 
-	g.Internal, g.Admits = isInternal(services), allowedJobs(j.Namespace, services)
+	g.Internal, g.HasPolicy = isInternal(services), len(def.AllowFrom()) > 0
+	g.Admits = allowedJobs(j.Namespace, services)
 	for _, k := range g.Admits {
 		for member := range s.family(s.Job(k.Namespace, k.ID)) {
 			for _, pod := range s.podsOf(member) {

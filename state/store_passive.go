@@ -63,6 +63,7 @@ func (c AllowOutbound) apply(t *tx) (any, error) {
 	for j := range t.next.Jobs() { // those on the host network may be waiting
 		t.markJob(rowKey(j.Namespace, j.ID))
 	}
+	t.changes.dirty = true
 	return Done{Index: t.index}, nil
 }
 

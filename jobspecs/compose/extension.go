@@ -38,6 +38,8 @@ type extension struct {
 
 	update updateKeys
 
+	allowJobs jobNames
+
 	invalid bool // a key is refused, so further checks would only report its consequences
 }
 
@@ -85,6 +87,7 @@ func (x *extension) fields() map[string]any {
 		"hosts": &x.hosts, "redirect": &x.redirect, "port": &x.port, "tls": &x.tls, "check_path": &x.checkPath,
 		"before": &x.before, "before_timeout": &x.beforeTimeout, "schedule": &x.schedule, "time_zone": &x.timeZone,
 		"revert_data": &x.update.revertData, "newer_images": &x.update.newerImages, "image_age": &x.update.imageAge,
+		"allow_jobs": &x.allowJobs,
 	}
 }
 

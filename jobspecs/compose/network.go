@@ -95,12 +95,24 @@ func (c *converter) noteNetworks() {
 	for _, g := range c.groups {
 		for _, s := range g.services {
 			c.noteAddresses(g, s)
+			c.checkAllowJobs(s)
 		}
 	}
 
-	if len(c.project.Networks) > 1 {
-		c.note("networks", "all services can reach each other, regardless of their networks: to restrict that, add "+
-			"allow_from to a group's network block")
+	if c.in.OneGroup && len(c.project.Networks) > 1 {
+		c.note("networks", "with --one-group, all services share one address, so their networks do not separate them")
+	}
+}
+
+// checkAllowJobs refuses x-drover.allow_jobs in a service that it cannot apply to.
+func (c *converter) checkAllowJobs(s *service) {
+	at := s.Name + "." + extensionKey + ".allow_jobs"
+	switch {
+	case len(s.extension.allowJobs) == 0:
+	case s.mode != state.NetworkBridge:
+		c.refuse(at, "has no effect with network_mode: "+s.mode, "remove one of them")
+	case s.hook == prestart:
+		c.refuse(at, "has no effect in a service that runs before the others of its group", "move it to one of those")
 	}
 }
 

@@ -15,7 +15,8 @@ func (c *converter) service(g *group, s *service, b *body) {
 	tags, meta := labels(s)
 	names := c.hostNames(s)
 	nameless := len(names) == 0 && s.ContainerName == "" && s.route == nil
-	if s.hook == prestart || (nameless && len(s.ports)+len(tags)+len(meta) == 0) {
+	hasRules := len(s.extension.allowJobs) > 0 || c.isInternal(s)
+	if s.hook == prestart || (nameless && !hasRules && len(s.ports)+len(tags)+len(meta) == 0) {
 		return
 	}
 	maps.Copy(meta, c.scope(s))

@@ -1,13 +1,16 @@
 package compose
 
 import (
+	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/state"
 )
 
-// scope returns the metadata from which the cluster learns a service's networks, and its names on each of them.
+// scope returns the metadata from which the cluster learns a service's networks, its names on each of them, and
+// who else may connect.
 func (c *converter) scope(s *service) map[string]string {
 	meta := map[string]string{}
 	if s.mode == state.NetworkBridge {
@@ -24,10 +27,49 @@ func (c *converter) scope(s *service) map[string]string {
 	if len(meta) == 0 {
 		meta[state.MetaNetworkPrefix+s.mode] = ""
 	}
+	if c.isInternal(s) {
+		meta[state.MetaInternal] = "true"
+	}
+	if len(s.extension.allowJobs) > 0 {
+		meta[state.MetaAllowJobs] = strings.Join(s.extension.allowJobs, " ")
+	}
 	if state.IsAlias(s.ContainerName) {
 		meta[state.MetaContainerName] = s.ContainerName
 	}
 	return meta
+}
+
+// isInternal reports whether a service has networks, and all of them are internal.
+func (c *converter) isInternal(s *service) bool {
+	leadsOut := func(key string) bool { return !c.project.Networks[key].Internal }
+	return s.mode == state.NetworkBridge && len(s.Networks) > 0 && !slices.ContainsFunc(sorted(s.Networks), leadsOut)
+}
+
+// jobNames is the value of x-drover.allow_jobs.
+type jobNames []string
+
+// jobReference matches JOB and NAMESPACE/JOB. It has no wildcard, and no placeholder of a secret.
+var jobReference = regexp.MustCompile(`^([\w.-]+/)?[\pL\pN_.:@+-]+$`)
+
+func (n *jobNames) decode(value any) error {
+	invalid := errors.New("write a list of jobs or projects as NAME or NAMESPACE/NAME, such as [blog, ops/backup]")
+	list, isList := value.([]any)
+	if !isList {
+		return invalid
+	}
+
+	for _, element := range list {
+		name, isText := element.(string)
+		switch {
+		case isText && name == "":
+			return errEmpty
+		case !jobReference.MatchString(name) || secretMarker.MatchString(name):
+			return invalid
+		case !slices.Contains(*n, name):
+			*n = append(*n, name)
+		}
+	}
+	return nil
 }
 
 // networkName returns Docker's name for one of the project's networks.

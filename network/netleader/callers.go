@@ -55,6 +55,9 @@ func (t *Table) isolationIsStale(snap *state.Snapshot) bool {
 	if t.table.Isolation == nil || snap.RoutePolicyIndex() > t.table.Index || snap.Level() != t.isolationLevel {
 		return true
 	}
+	if t.table.Isolation.NoOutbound != snap.NoOutbound() || t.projectsAreStale(snap) {
+		return true
+	}
 	if len(t.table.Isolation.Pods) == 0 {
 		return false
 	}
@@ -64,6 +67,31 @@ func (t *Table) isolationIsStale(snap *state.Snapshot) bool {
 	}
 	for job := range snap.JobsDirtySince(t.table.Index) {
 		if snap.IsIsolated(job.Namespace) {
+			return true
+		}
+	}
+	return false
+}
+
+// projectsAreStale reports whether state.NetIsolation.Groups may have changed.
+func (t *Table) projectsAreStale(snap *state.Snapshot) bool {
+	namespaces := map[string]bool{}
+	for _, g := range t.table.Isolation.Groups {
+		namespaces[g.Job.Namespace] = true
+		for _, guest := range g.Admits {
+			namespaces[guest.Namespace] = true
+		}
+	}
+
+	for job := range snap.JobsDirtySince(t.table.Index) {
+		if j := snap.Job(job.Namespace, job.ID); namespaces[job.Namespace] || (j != nil && j.NetworksClosed) {
+			return true
+		}
+	}
+
+	// A node that comes or goes changes the addresses of pods.
+	for id := range snap.NodesDirtySince(t.table.Index) {
+		if number := t.numbers[id]; len(namespaces) > 0 && t.table.Node(number) == nil {
 			return true
 		}
 	}

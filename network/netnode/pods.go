@@ -272,17 +272,17 @@ func (p *Pods) connect(subnet api.PodNetwork) (*network.Network, error) {
 	}
 	for _, a := range p.runner.Assigned() {
 		if a.Slot > 0 {
-			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Group))
+			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Job, a.Group))
 		}
 	}
 	return network.Open(cfg)
 }
 
 // podOf converts an allocation to a network.Pod.
-func podOf(a *state.Alloc, g *state.TaskGroup) network.Pod {
+func podOf(a *state.Alloc, j *state.Job, g *state.TaskGroup) network.Pod {
 	p := network.Pod{AllocID: a.ID, Slot: int(a.Slot), Callers: g.Callers(a.Namespace), Loopback: loopbackPorts(a, g),
 		Namespace: a.Namespace, JobID: a.JobID, Group: a.TaskGroup, JobVersion: a.JobVersion,
-		DockerDNS: g.UsesDockerDNS(),
+		DockerDNS: g.UsesDockerDNS(), NetworksClosed: j.NetworksClosed,
 		Ports: slices.DeleteFunc(slices.Clone(a.Ports),
 			func(port state.AllocPort) bool { return port.AllocIP == "" })}
 	for _, u := range g.Upstreams() {
@@ -446,7 +446,10 @@ func (p *Pods) Steps(in runtime.StepInput) []runtime.Step {
 			if err != nil {
 				return err
 			}
-			return n.AddPod(ctx, podOf(in.Alloc, in.Group))
+			if err := p.awaitRules(ctx, in); err != nil {
+				return err
+			}
+			return n.AddPod(ctx, podOf(in.Alloc, in.Job, in.Group))
 		},
 		Remove: func(ctx context.Context) error {
 			if n, err := p.Network(); err == nil {

@@ -44,10 +44,15 @@ func FlowMarked(mark uint32) Rule {
 }
 
 // AskedIn matches if the destination of a connection before DNAT is in a network.
-func AskedIn(net netip.Prefix) Rule {
+func AskedIn(net netip.Prefix) Rule { return matchAsked(unix.NFT_CMP_EQ, net) }
+
+// AskedOutside matches if the destination of a connection before DNAT is not in a network.
+func AskedOutside(net netip.Prefix) Rule { return matchAsked(unix.NFT_CMP_NEQ, net) }
+
+func matchAsked(op uint32, net netip.Prefix) Rule {
 	mask := binary.BigEndian.AppendUint32(nil, ^uint32(0)<<(32-net.Bits()))
 	return Join(conntrack(unix.NFT_CT_DST_IP, attr(unix.NFTA_CT_DIRECTION, []byte{directionOriginal})...),
-		bitwise(mask, make([]byte, 4)), compare(unix.NFT_CMP_EQ, net.Addr().AsSlice()))
+		bitwise(mask, make([]byte, 4)), compare(op, net.Addr().AsSlice()))
 }
 
 // Record adds the destination address and port to a set with a Timeout, or renews the element. It must follow a

@@ -222,7 +222,11 @@ func (t *trial) prepare(ctx context.Context) error {
 		return errOf(c.PutVariable(ctx, jobgen.VariablePath, items, nil, w))
 	})}
 	errs = append(errs, t.send(ctx, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
-		return errOf(c.PutNamespace(ctx, &state.Namespace{Name: t.site.Namespace, Isolated: t.isIsolated()}, w))
+		put := c.PutOpenNamespace
+		if t.isIsolated() {
+			put = c.PutNamespace
+		}
+		return errOf(put(ctx, &state.Namespace{Name: t.site.Namespace, Isolated: t.isIsolated()}, w))
 	}))
 	errs = append(errs, t.send(ctx, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 		return putMiddlewares(ctx, c, 1, w)

@@ -28,6 +28,7 @@ type applyOptions struct {
 	wait      bool
 	yes       bool
 	mayMove   bool
+	mayClose  bool
 	allow     api.Allow
 	timeout   time.Duration
 	stack     string
@@ -127,6 +128,7 @@ Exit codes:
 			}
 			o.allow = api.Allow{
 				Removals: o.prune, Moves: o.mayMove, Secrets: o.updateSecrets, KeptSecrets: o.keepSecrets,
+				ClosedNetworks: o.mayClose,
 			}
 			if o.git != nil {
 				return o.applyFromGit(cmd.Context(), a)
@@ -152,6 +154,7 @@ func (o *applyOptions) addFlags(cmd *cobra.Command) {
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
 	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
 	fs.BoolVar(&o.mayMove, "allow-moves", false, "let Compose services leave their address and image volumes behind")
+	fs.BoolVar(&o.mayClose, "close-networks", false, "enforce the networks of a project from an earlier release")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
 	fs.BoolVar(&o.updateSecrets, "update-secrets", false, "replace stored secrets with those of your files")
 	fs.BoolVar(&o.noLocal, "no-local", false, "ignore the env, secret and override files that Git does not track")
@@ -201,6 +204,9 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 		if err := a.Confirm("Stop " + s.stopped() + "?"); err != nil {
 			return fmt.Errorf("%w; nothing was applied", err)
 		}
+	}
+	if err := o.offerToClose(ctx, a, c, s); err != nil {
+		return err
 	}
 	if err := o.commit(ctx, a, c, s); err != nil {
 		o.explainFailedRelease(ctx, a, c)

@@ -92,6 +92,7 @@ func (o *applyOptions) checkPlan(ctx context.Context, a *cli.App, c *api.Client,
 	if err != nil {
 		return err
 	}
+	warnOfOpenProjects(a, plan.Plan)
 	for i := range plan.Jobs {
 		for _, w := range o.file.UnreportedWarnings(plan.Jobs[i].Warnings) {
 			fmt.Fprintf(a.Err, "Warning: %s: %s\n", planned[i].path, w)

@@ -298,6 +298,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 
 	printSecrets(a.Out, resp.Plan, "was")
 	s.printImages(a.Out, resp.Plan)
+	warnOfOpenProjects(a, resp.Plan)
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)

@@ -22,8 +22,9 @@ input (-). Running a job in a namespace that does not exist also creates it.
 Its jobs can run only containers, without host access, the host network or static
 ports, with a priority of at most 50 and under a quota.
 
---isolated, or isolated = true in a file, rejects connections from the allocations of
-other namespaces unless network.allow_from lists them. It also applies to running jobs.
+A new namespace rejects connections from the allocations of other namespaces, unless a
+job lists them. --isolated=false, or isolated = false in a file, opens it. The setting
+also applies to running jobs, and stays until you change it.
 
 --short-names, or short_names = true in a file, lets names such as db.shop resolve in
 other namespaces although they could be public ones. A namespace that is named like a
@@ -83,7 +84,7 @@ func newNamespaceApply(a *cli.App) *cobra.Command {
 		return nil
 	})
 	cmd.Flags().BoolVar(&f.restricted, "restricted", false, "apply the limits for an untrusted team")
-	cmd.Flags().BoolFunc("isolated", "reject connections from other namespaces by default", func(text string) error {
+	cmd.Flags().BoolFunc("isolated", "reject other namespaces, as a new namespace does", func(text string) error {
 		isolated, err := strconv.ParseBool(text)
 		f.isolated = &isolated
 		return err
@@ -99,10 +100,12 @@ func newNamespaceApply(a *cli.App) *cobra.Command {
 }
 
 func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, f *namespaceApplyOptions) error {
-	n, warnings, err := loadNamespace(ctx, a, c, arg)
+	r, warnings, err := loadNamespace(ctx, a, c, arg)
 	if err != nil {
 		return err
 	}
+
+	n := r.Namespace
 	n.Description = cmp.Or(f.description, n.Description)
 	n.ShortNames = cmp.Or(f.shortNames, n.ShortNames)
 	n.Ingress = f.ingress.merge(n.Ingress)
@@ -110,7 +113,7 @@ func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, 
 		n.Quota = *f.quota
 	}
 	if f.isolated != nil {
-		n.Isolated = *f.isolated
+		n.Isolated, r.isOpen = *f.isolated, !*f.isolated
 	}
 	if f.restricted {
 		restrict(n, f.quota == nil)
@@ -122,11 +125,15 @@ func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, 
 		return err
 	}
 	old, _, _ := c.Namespace(ctx, n.Name, api.QueryOptions{}) // only for warnings
-	if _, err := c.PutNamespace(ctx, n, api.WriteOptions{}); err != nil {
+	put := c.PutNamespace
+	if r.isOpen {
+		put = c.PutOpenNamespace
+	}
+	if _, err := put(ctx, n, api.WriteOptions{}); err != nil {
 		return err
 	}
 	fmt.Fprintf(a.Out, "Saved namespace %q.\n", n.Name)
-	warnings = append(warnings, liftedLimits(old, n)...)
+	warnings = append(warnings, liftedLimits(old, r)...)
 	if saved, _, err := c.Namespace(ctx, n.Name, api.QueryOptions{}); err == nil {
 		warnings = append(warnings, saved.Warnings...)
 	}
@@ -188,7 +195,7 @@ func RestrictedQuota(name string) *state.Quota {
 }
 
 // liftedLimits returns a warning if an update removes the namespace's isolation, such as when a file omits the limits.
-func liftedLimits(old *api.NamespaceView, n *state.Namespace) []string {
+func liftedLimits(old *api.NamespaceView, n *request) []string {
 	if old == nil {
 		return nil
 	}
@@ -200,7 +207,7 @@ func liftedLimits(old *api.NamespaceView, n *state.Namespace) []string {
 	if old.Quota != "" && n.Quota == "" {
 		lifted = append(lifted, fmt.Sprintf("quota %q no longer applies to the namespace", old.Quota))
 	}
-	if old.Isolated && !n.Isolated {
+	if old.Isolated && n.isOpen {
 		lifted = append(lifted, "other namespaces can now connect to its allocations")
 	}
 	if len(lifted) == 0 {

@@ -25,7 +25,7 @@ type namespaceFile struct {
 	Name        string            `hcl:"name"`
 	Description string            `hcl:"description,optional"`
 	Quota       string            `hcl:"quota,optional"`
-	Isolated    bool              `hcl:"isolated,optional"`
+	Isolated    *bool             `hcl:"isolated,optional"`
 	ShortNames  *bool             `hcl:"short_names,optional"`
 	MetaMap     map[string]string `hcl:"meta,optional"`
 	Meta        *struct {
@@ -55,28 +55,34 @@ type ignoredBlock struct {
 	Rest hcl.Body `hcl:",remain"`
 }
 
+// request is a namespace to write. Its field Isolated cannot tell false from omitted, which keeps the setting.
+type request struct {
+	*state.Namespace
+	isOpen bool // the user has turned isolation off
+}
+
 // loadNamespace reads a namespace from the file arg. If arg is not a file, it returns the existing or a new namespace
 // with that name. It also returns warnings about ignored settings.
-func loadNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (*state.Namespace, []string, error) {
+func loadNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (*request, []string, error) {
 	if info, err := os.Stat(arg); arg != "-" && (err != nil || info.IsDir()) {
 		n, _, err := c.Namespace(ctx, arg, api.QueryOptions{})
 		if err != nil && strings.ContainsAny(arg, "/.") { // a job or a file can create a namespace with dots
 			return nil, nil, fmt.Errorf("file %s does not exist, and it is not a valid namespace name", arg)
 		}
 		if errors.Is(err, api.ErrNotFound) {
-			return &state.Namespace{Name: arg}, nil, nil
+			return &request{Namespace: &state.Namespace{Name: arg}}, nil, nil
 		} else if err != nil {
 			return nil, nil, err
 		}
-		return &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta, Quota: n.Quota,
-			Isolated:     n.Isolated,
-			Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}, nil, nil
+		stored := &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta, Quota: n.Quota,
+			Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}
+		return &request{Namespace: stored}, nil, nil
 	}
 	data, err := a.ReadInput(arg, maxNamespaceFile)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the namespace: %w", err)
 	}
-	n, warnings, err := Parse(arg, data)
+	n, warnings, err := parse(arg, data)
 	if err == nil {
 		err = n.Validate()
 	}
@@ -90,12 +96,21 @@ func loadNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (
 
 // Parse parses a namespace specification and returns it with any warnings.
 func Parse(name string, data []byte) (*state.Namespace, []string, error) {
+	r, warnings, err := parse(name, data)
+	if err != nil {
+		return nil, warnings, err
+	}
+	return r.Namespace, warnings, nil
+}
+
+func parse(name string, data []byte) (*request, []string, error) {
 	f := hcltext.File{Name: name, Kind: "a namespace file",
 		Help: "Write name = \"shop\", followed by any other settings."}
 	text, diags := f.Decode(data)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		in := struct { // the output of `drover namespace inspect`
 			*state.Namespace
+			Isolated *bool
 			Jobs     int
 			Warnings []string
 		}{Namespace: &state.Namespace{}}
@@ -103,7 +118,8 @@ func Parse(name string, data []byte) (*state.Namespace, []string, error) {
 		dec.DisallowUnknownFields()
 		err := dec.Decode(&in)
 		in.CreateIndex, in.ModifyIndex = 0, 0
-		return in.Namespace, emptyListWarnings(in.Capabilities), err
+		in.Namespace.Isolated = in.Isolated != nil && *in.Isolated
+		return &request{in.Namespace, isFalse(in.Isolated)}, emptyListWarnings(in.Capabilities), err
 	}
 	var file namespaceFile
 	diags = cli.DecodeFile(f, text, diags, &file)
@@ -114,13 +130,15 @@ func Parse(name string, data []byte) (*state.Namespace, []string, error) {
 	if diags.HasErrors() {
 		return nil, nil, cli.DiagnosticsError(diags)
 	}
-	return n, append(file.warnings(), emptyListWarnings(n.Capabilities)...), nil
+	return &request{n, isFalse(file.Isolated)}, append(file.warnings(), emptyListWarnings(n.Capabilities)...), nil
 }
+
+func isFalse(setting *bool) bool { return setting != nil && !*setting }
 
 // namespace converts the file to a namespace, except for a meta block.
 func (f *namespaceFile) namespace() *state.Namespace {
 	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap, Quota: f.Quota,
-		Ingress: f.Ingress.toState(), Isolated: f.Isolated, ShortNames: f.ShortNames}
+		Ingress: f.Ingress.toState(), Isolated: f.Isolated != nil && *f.Isolated, ShortNames: f.ShortNames}
 	if c := f.Capabilities; c != nil {
 		n.Capabilities = &state.NamespaceCapabilities{
 			EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled,

@@ -67,7 +67,10 @@ unchanged: a job gets the new default when its file is run again, and
 
 --mtu is the MTU of the allocations' interfaces. With auto, each node uses the MTU of
 its link minus 60 bytes with WireGuard, or minus 36 without. Running allocations are
-not restarted.`
+not restarted.
+
+--rehearsal-outbound lets the jobs of a restored, passive cluster connect to the
+outside with their real secrets, and starts those that use the host network.`
 
 func newNetworkSet(a *cli.App) *cobra.Command {
 	var cfg api.NetworkConfig
@@ -101,6 +104,12 @@ func newNetworkSet(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&cfg.DefaultMode, "default-mode", "", "network `mode` of containers: bridge or host")
 	cmd.Flags().StringVar(&cfg.Encryption, "encryption", "", "encryption `mode`: preferred, required or off")
 	cmd.Flags().StringVar(&mtu, "mtu", "", "MTU of allocations in `bytes`, or auto")
+	cmd.Flags().BoolFunc("rehearsal-outbound", "let the jobs of a passive cluster reach the outside",
+		func(text string) error {
+			allowed, err := strconv.ParseBool(text)
+			cfg.RehearsalOutbound = &allowed
+			return err
+		})
 	cli.CompleteFlag(cmd, "default-mode", []string{state.NetworkBridge, state.NetworkHost})
 	cli.CompleteFlag(cmd, "encryption", []string{state.EncryptionPreferred, state.EncryptionRequired,
 		state.EncryptionOff})
@@ -109,6 +118,13 @@ func newNetworkSet(a *cli.App) *cobra.Command {
 }
 
 func writeNetworkChange(w io.Writer, cfg api.NetworkConfig) {
+	switch allowed := cfg.RehearsalOutbound; {
+	case allowed == nil:
+	case *allowed:
+		fmt.Fprintln(w, "The jobs of this passive cluster can connect to the outside.")
+	default:
+		fmt.Fprintln(w, "New connections to the outside are refused, except from running tasks on the host network.")
+	}
 	if cfg.DefaultMode != "" {
 		fmt.Fprintf(w, "The default network mode is %s. Stored jobs keep their modes until their files are "+
 			"run again.\n", cfg.DefaultMode)

@@ -2,8 +2,10 @@ package service
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,11 +50,21 @@ func ShowWhy(ctx context.Context, r *cli.Query, c *api.Client, namespace, name s
 			out = append(out, e)
 		}
 	}
-	return s.Print(r.App.Out, out, func(w io.Writer) error { return writeServiceWhy(w, &v, out) })
+	return s.Print(r.App.Out, out, func(w io.Writer) error {
+		access, _, err := c.ServiceAccess(ctx, v.ServiceName, api.QueryOptions{Namespace: v.Namespace, Stale: true})
+		if err != nil && !errors.Is(err, api.ErrNotFound) { // an earlier release lacks the route
+			return err
+		}
+
+		writePolicy(w, &v, access)
+		return writeServiceWhy(w, &v, out)
+	})
 }
 
-func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegistration) error {
-	if v.Isolated {
+// writePolicy explains who may connect to a service.
+func writePolicy(w io.Writer, v *serviceView, access []api.ServiceAccess) {
+	hasNetworks := slices.ContainsFunc(access, func(a api.ServiceAccess) bool { return len(a.Networks) > 0 })
+	if v.Isolated && !hasNetworks {
 		fmt.Fprintf(w, "Namespace %s is isolated: other namespaces can connect only if network.allow_from in job %s "+
 			"lists their services.\n", v.Namespace, strings.Join(v.Jobs, ", "))
 	} else if v.Unisolated {
@@ -67,6 +79,13 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 		fmt.Fprintf(w, "Connections are accepted only from %s: see network.allow_from in job %s.\n",
 			formatAllowFrom(&v.ServiceListItem), strings.Join(v.Jobs, ", "))
 	}
+
+	for _, group := range access {
+		writeAccess(w, v.Namespace, group)
+	}
+}
+
+func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegistration) error {
 	for _, f := range v.Failovers {
 		fmt.Fprintln(w, regions.Failover(f))
 	}
