@@ -35,6 +35,8 @@ type ServiceListItem struct {
 	Stranded int `json:",omitempty"`
 	// Failovers lists the ports that have a failover and no ready allocation in this region.
 	Failovers []ServiceFailover `json:",omitempty"`
+	// OnNetworks is set if the networks of a Compose project decide who may connect; see ServiceAccess.
+	OnNetworks bool `json:",omitempty"`
 }
 
 // ServiceFailover tells where the traffic of a service port goes.

@@ -107,9 +107,16 @@ func TestRequestWithoutIsolatedKeepsIsolation(t *testing.T) {
 			t.Errorf("got %+v", n)
 		}
 
-		_, err := h.client("s1").PutNamespace(t.Context(), &state.Namespace{Name: "bank"}, api.WriteOptions{})
+		_, err := h.client("s1").PutOpenNamespace(t.Context(), &state.Namespace{Name: "bank"}, api.WriteOptions{})
 		if err != nil || h.current().IsIsolated("bank") {
 			t.Errorf("a current client cannot turn isolation off: %v", err)
+		}
+
+		for name, want := range map[string]bool{"bank": false, "default": false, "new": true} {
+			_, err := h.client("s1").PutNamespace(t.Context(), &state.Namespace{Name: name}, api.WriteOptions{})
+			if got := h.current().IsIsolated(name); err != nil || got != want {
+				t.Errorf("%s: isolated is %t, %v", name, got, err)
+			}
 		}
 	})
 }

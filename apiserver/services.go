@@ -65,7 +65,10 @@ func serviceItem(snap *state.Snapshot, s *state.ServiceName) api.ServiceListItem
 			item.Address = ""
 		}
 		item.AllowFrom = append(item.AllowFrom, o.Group.AllowFrom()...)
-		if snap.IsIsolated(s.Namespace) && len(o.Group.AllowFrom()) == 0 {
+		hasPolicy := len(o.Group.AllowFrom()) > 0
+		if j := snap.Job(s.Namespace, o.JobID); j != nil && j.NetworksClosed && o.Group.HasAddress() && !hasPolicy {
+			item.OnNetworks = true
+		} else if snap.IsIsolated(s.Namespace) && !hasPolicy {
 			item.Unisolated = item.Unisolated || o.Group.UsesHostNetwork()
 			item.Isolated = !item.Unisolated
 		}

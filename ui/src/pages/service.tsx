@@ -154,7 +154,10 @@ export function ServicePage({ id }: { id: string }) {
               </>
             )}
             <dt>Allowed from</dt>
-            <dd>{(service.AllowFrom ?? []).join(", ") || (service.Isolated ? "its namespace" : "all services")}</dd>
+            <dd>
+              {(service.AllowFrom ?? []).join(", ") ||
+                (service.OnNetworks ? "its Compose networks" : service.Isolated ? "its namespace" : "all services")}
+            </dd>
           </dl>
         </Panel>
       </div>

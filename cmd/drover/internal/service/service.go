@@ -103,6 +103,9 @@ func formatServing(s *api.ServiceListItem) string {
 
 // formatAllowFrom returns the services that the network policy allows to connect.
 func formatAllowFrom(s *api.ServiceListItem) string {
+	if s.OnNetworks {
+		return strings.Join(append([]string{"its Compose networks"}, s.AllowFrom...), ", ")
+	}
 	if s.Isolated {
 		return strings.Join(append([]string{"namespace " + s.Namespace}, s.AllowFrom...), ", ")
 	}

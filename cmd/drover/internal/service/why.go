@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -63,8 +62,7 @@ func ShowWhy(ctx context.Context, r *cli.Query, c *api.Client, namespace, name s
 
 // writePolicy explains who may connect to a service.
 func writePolicy(w io.Writer, v *serviceView, access []api.ServiceAccess) {
-	hasNetworks := slices.ContainsFunc(access, func(a api.ServiceAccess) bool { return len(a.Networks) > 0 })
-	if v.Isolated && !hasNetworks {
+	if v.Isolated {
 		fmt.Fprintf(w, "Namespace %s is isolated: other namespaces can connect only if network.allow_from in job %s "+
 			"lists their services.\n", v.Namespace, strings.Join(v.Jobs, ", "))
 	} else if v.Unisolated {
