@@ -113,8 +113,8 @@ func (a *Alloc) leadsTo(p AllocPort, target string) bool {
 type NetClosedPorts struct {
 	// Addresses has the addresses of each node besides NetNode.HostIP, by node number.
 	Addresses map[int][]netip.Addr `json:",omitempty"`
-	// Pods lists the closed ports of the pods that have a network policy. The pods of other nodes connect to them
-	// through the pod network, because they would otherwise pass for their node.
+	// Pods lists the closed ports of the pods that have a network policy or closed networks. The pods of other nodes
+	// connect to them through the pod network, because they would otherwise pass for their node.
 	Pods []IsolatedPod `json:",omitempty"`
 }
 
@@ -153,7 +153,7 @@ func (s *Snapshot) mayClosePorts(j *Job) bool {
 func (s *Snapshot) closedPods(j *Job) (pods []IsolatedPod) {
 	hasPolicy := func(g TaskGroup) bool { return g.Callers(j.Namespace) != nil }
 	versionHasPolicy := func(v *Job) bool { return slices.ContainsFunc(v.TaskGroups, hasPolicy) }
-	if !slices.ContainsFunc(s.JobVersions(j.Namespace, j.ID), versionHasPolicy) {
+	if !j.NetworksClosed && !slices.ContainsFunc(s.JobVersions(j.Namespace, j.ID), versionHasPolicy) {
 		return nil
 	}
 
