@@ -36,11 +36,11 @@ func (z *Zone) answerAlias(q dns.Question, from netip.Addr, namespace, job strin
 	name := strings.TrimSuffix(strings.ToLower(q.Name), ".")
 	name = strings.TrimSuffix(name, "."+strings.ToLower(namespace)+"."+Domain) // the search domain
 	key := aliasKey{namespace, job, name}
-	if replicas, found := z.findReplicas(key); found {
+	if replicas, found := z.findReplicas(from, key); found {
 		return z.answerReplicas(q, from, replicas), true
 	}
 
-	entries := z.aliases[key]
+	entries := z.accepting(from, key)
 	if len(entries) == 0 || q.Qtype == dns.TypeSRV {
 		return Answer{}, false
 	}

@@ -87,6 +87,51 @@ func (z *Zone) answerScoped(q dns.Question, from netip.Addr, namespace, job stri
 	return z.Answer(q, namespace)
 }
 
+// closedProjects returns one group of each closed project, with only the fields that isClosed reads.
+func closedProjects(i *state.NetIsolation) (groups []state.NetGroup) {
+	for _, g := range i.Groups {
+		if g.Closed && (len(groups) == 0 || groups[len(groups)-1].Job != g.Job) {
+			groups = append(groups, state.NetGroup{Job: g.Job, Closed: true})
+		}
+	}
+	return groups
+}
+
+func (z *Zone) isClosed(job state.JobKey) bool {
+	matches := func(g state.NetGroup) bool { return g.Closed && g.Job == job }
+	return z.table.Isolation != nil && slices.ContainsFunc(z.table.Isolation.Groups, matches)
+}
+
+// accepting returns those services of the asker's own job that accept its connections. In a closed project, the others
+// must not take a name from a service that it can reach.
+func (z *Zone) accepting(from netip.Addr, key aliasKey) []*state.NetAliases {
+	job, entries := state.JobKey{Namespace: key.namespace, ID: key.job}, z.aliases[key]
+	if len(entries) == 0 || !z.isClosed(job) {
+		return entries
+	}
+
+	own := z.servicesAt(&asker{addr: from, job: job, services: z.projects.byJob[job]})
+	return slices.DeleteFunc(slices.Clone(entries), func(a *state.NetAliases) bool {
+		return a.Scope != nil && isApart(a.Scope, own)
+	})
+}
+
+// isApart reports whether a service has networks of its own, and none of the others has joined one of them.
+func isApart(scope *state.NetScope, others []*state.NetAliases) bool {
+	if _, usesAnother := scope.Networks[state.NetworkBridge]; usesAnother {
+		return false
+	}
+
+	for _, other := range others {
+		for network := range other.Scope.Networks {
+			if _, shared := scope.Networks[network]; shared {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // findNeighbor returns the service that has a name on one of the asker's networks, or nil. If there are
 // several, it prefers one that runs, and then the oldest project. The replicas include those of that project's other
 // services with the name.

@@ -147,3 +147,25 @@ func TestNamesOfEarlierProjects(t *testing.T) {
 		{5, "queue", "forwarded"},
 	})
 }
+
+func TestClosedProjectResolvesOnlyWhatItReaches(t *testing.T) {
+	var p projectTable
+	p.add("shop", "proxy", false, "front=proxy")
+	p.add("shop", "web", false, "front=web,app").Names = []string{"web", "app"}
+	p.add("shop", "db", false, "back=db,app").Names = []string{"db", "app"}
+	p.check(t, nil)
+
+	closed := &state.NetIsolation{Groups: []state.NetGroup{
+		{Job: state.JobKey{Namespace: "default", ID: "shop"}, Closed: true},
+	}}
+	for want, isolation := range map[string]*state.NetIsolation{
+		"NOERROR A:10.127.0.102 A:10.127.0.103": nil,
+		"NOERROR A:10.127.0.102":                {Groups: closedProjects(closed)},
+	} {
+		p.Isolation = isolation
+		q, from := dns.Question{Name: "app.", Qtype: dns.TypeA}, state.PodAddr(p.Range, 1, 1)
+		if got := formatAnswer(NewZone(&p.NetTable, false).answerAlias(q, from, "default", "shop")); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

@@ -36,7 +36,7 @@ func indexHostnames(index map[aliasKey][]*state.NetAliases, table *state.NetTabl
 
 // findReplicas returns the replicas that a name resolves to with network.docker_dns: all of them for an alias, and one
 // for JOB-ALIAS-NUMBER, which is how Compose names containers. The name of its default network may follow.
-func (z *Zone) findReplicas(key aliasKey) (all []state.NetReplica, found bool) {
+func (z *Zone) findReplicas(from netip.Addr, key aliasKey) (all []state.NetReplica, found bool) {
 	if len(z.aliases[key]) == 0 {
 		key.name = strings.TrimSuffix(key.name, "."+strings.ToLower(key.job)+"_default")
 	}
@@ -49,7 +49,7 @@ func (z *Zone) findReplicas(key aliasKey) (all []state.NetReplica, found bool) {
 	}
 
 	// A container's name belongs to one service, even if others have that service's name as a further alias.
-	entries := z.aliases[key]
+	entries := z.accepting(from, key)
 	isOwner := func(a *state.NetAliases) bool { return len(a.Names) > 0 && strings.EqualFold(a.Names[0], key.name) }
 	if at := slices.IndexFunc(entries, isOwner); number > 0 && at >= 0 {
 		entries = entries[at : at+1]

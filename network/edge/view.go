@@ -98,8 +98,8 @@ func diff(prev, next View) update {
 	}
 	rest := netview.WithoutServices(next.Table)
 	rest.Isolation, rest.Relays, rest.Access = nil, nil, nil // the edge does not use them
-	if i := next.Table.Isolation; i != nil && len(i.Untrusted)+len(i.Ambiguous) > 0 {
-		rest.Isolation = &state.NetIsolation{Untrusted: i.Untrusted, Ambiguous: i.Ambiguous}
+	if i := next.Table.Isolation; i != nil && len(i.Untrusted)+len(i.Ambiguous)+len(i.Groups) > 0 {
+		rest.Isolation = &state.NetIsolation{Untrusted: i.Untrusted, Ambiguous: i.Ambiguous, Groups: closedProjects(i)}
 	}
 	u.Rest = rest
 	var old []state.NetService
