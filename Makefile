@@ -186,7 +186,7 @@ ifneq ($(filter-out kubernetes%,$(APPS_PARTS)),)
 	@bash dist/peers.sh $(abspath $(PEERS)) docker-compose:docker-compose
 	@bash e2e/apps/install-docker.sh $(abspath $(PEERS))
 endif
-ifneq ($(filter-out kubernetes% docker/sequences,$(APPS_PARTS)),)
+ifneq ($(filter-out kubernetes% docker/sequences docker/networks,$(APPS_PARTS)),)
 	@bash e2e/apps/testdata/images/base.sh $(abspath $(APPS_CACHE))
 endif
 	DROVER_BIN=$(abspath $(BIN))/drover PEERS_BIN=$(abspath $(PEERS))/bin APPS_LAYER=$(abspath $(APPS_CACHE))/layer.tar.gz \

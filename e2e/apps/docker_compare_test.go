@@ -88,6 +88,11 @@ func (s *sequence) allowances(r revision, docker, drover observations) map[strin
 		for asker := range own.containers {
 			reaches := asker + " reaches as "
 			for name, owners := range own.names {
+				owners = slices.DeleteFunc(slices.Clone(owners), func(o string) bool { return !own.connects(asker, o) })
+				if len(owners) == 0 {
+					continue
+				}
+
 				allowed[reaches+name] = difference{strings.Join(owners, ":8080, ") + ":8080", ownProjectFirst}
 				if generated := own.project + "-" + name + "-1"; own.names[generated] == nil {
 					allowed[reaches+generated] = difference{allowed[reaches+name].value, generatedAlias}
@@ -97,7 +102,7 @@ func (s *sequence) allowances(r revision, docker, drover observations) map[strin
 			// Docker drops the generated name of a service that has a container_name.
 			for service, container := range s.containers() {
 				name := strings.Replace(service, "/", "-", 1) + "-1"
-				visible := own.containers[service] != "" || docker[reaches+container] != ""
+				visible := own.connects(asker, service) || docker[reaches+container] != ""
 				if visible && name != container {
 					allowed[reaches+name] = difference{service + ":8080", generatedName}
 				}
@@ -112,6 +117,12 @@ func (s *sequence) allowances(r revision, docker, drover observations) map[strin
 	// An allowance applies only where the platforms differ.
 	maps.DeleteFunc(allowed, func(name string, _ difference) bool { return docker[name] == drover[name] })
 	return allowed
+}
+
+// connects reports whether two services of the project share a network.
+func (r revision) connects(a, b string) bool {
+	hasJoined := func(network string) bool { return slices.Contains(r.networks[b], network) }
+	return slices.ContainsFunc(r.networks[a], hasJoined)
 }
 
 // containers returns the container name of each service of both projects.

@@ -27,6 +27,7 @@ type revision struct {
 	files      map[string]string
 	containers map[string]string   // the container name of each PROJECT/SERVICE
 	names      map[string][]string // the services that have each name
+	networks   map[string][]string // of each PROJECT/SERVICE
 	ports      []int
 	builds     map[string]int // that the registry has for each tag in use
 	pull       bool
@@ -252,7 +253,7 @@ func assignments(values map[string]int) (list []string) {
 // render completes a revision with the present state of the project.
 func (e *editor) render(p *composeProject, r revision) revision {
 	r.project, r.names = p.name, p.names()
-	r.containers, r.builds = map[string]string{}, map[string]int{}
+	r.containers, r.builds, r.networks = map[string]string{}, map[string]int{}, map[string][]string{}
 	r.files = map[string]string{"app.env": strings.Join(assignments(p.envFile), "\n") + "\n"}
 
 	services, volumes, networks := map[string]any{}, map[string]any{}, map[string]any{}
@@ -297,6 +298,7 @@ func (e *editor) renderService(p *composeProject, name string, r *revision) map[
 	if len(joined) == 0 {
 		joined = []string{"default"}
 	}
+	r.networks[p.name+"/"+name] = joined
 	networks := map[string]map[string][]string{}
 	for _, network := range joined {
 		networks[network] = map[string][]string{}

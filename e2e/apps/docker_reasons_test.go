@@ -8,7 +8,7 @@ import (
 
 // These sentences of the manual give the reasons for the differences that a sequence allows.
 const (
-	ownProjectFirst     = "first of these: 1. A service of its own project, on any of the project's networks"
+	ownProjectFirst     = "first of these: 1. A service of its own project that shares a network with it"
 	generatedAlias      = "JOB-ALIAS-1 is the first"
 	generatedName       = "and `PROJECT-SERVICE-1` for the first"
 	namesRestartNothing = "Unlike on Docker, a change of `networks`, `aliases` or `container_name` restarts nothing"

@@ -87,6 +87,7 @@ func newComposeLab(t *testing.T) *composeLab {
 type sequence struct {
 	*composeLab
 	t              *testing.T
+	part           part
 	name, dir      string
 	docker, drover *side
 
@@ -101,7 +102,7 @@ type sequence struct {
 func (lab *composeLab) newSequence(t *testing.T, seed int) *sequence {
 	t.Helper()
 	s := &sequence{composeLab: lab, t: t, name: sequenceName(seed), dir: t.TempDir(), applied: map[string]revision{},
-		pushed: map[string]int{}, names: map[string]bool{}, ports: map[int]string{},
+		part: composeEdits, pushed: map[string]int{}, names: map[string]bool{}, ports: map[int]string{},
 		docker: &side{name: "Docker", observers: &lab.onDocker, machines: []net.IP{lab.engine.ip}},
 		drover: &side{name: "Drover", observers: &lab.onDrover}}
 	for _, n := range lab.cluster.Nodes {
@@ -129,7 +130,7 @@ func (s *sequence) describe(seed int) {
 	for _, project := range sortedKeys(s.applied) {
 		s.t.Logf("%s: %s", project, s.applied[project].files["compose.yml"])
 	}
-	s.t.Logf("repeat with: make test-apps RUN=%s SEED=%d SEQUENCES=1", composeEdits, seed)
+	s.t.Logf("repeat with: make test-apps RUN=%s SEED=%d SEQUENCES=1", s.part, seed)
 }
 
 func (s *sequence) remove() {

@@ -15,7 +15,7 @@ import (
 
 func main() {
 	if len(os.Args) < 3 {
-		log.Fatal("usage: observer once NAME | serve NAME [PORT] | ask QUERY...")
+		log.Fatal("usage: observer once NAME | serve NAME [PORT] | listen NAME | ask QUERY...")
 	}
 	if err := run(os.Args[1], os.Args[2:]); err != nil {
 		log.Fatal(err)
@@ -33,6 +33,10 @@ func run(mode string, args []string) error {
 	if name == "hostname" {
 		name, _ = os.Hostname() // the test reports an empty name as a difference
 	}
+	if mode == "listen" {
+		return listen(name, port)
+	}
+
 	conn, err := report(name)
 	if err != nil || mode == "once" {
 		return err
@@ -42,6 +46,10 @@ func run(mode string, args []string) error {
 		return err
 	}
 	go rpc.ServeConn(conn) // ends with the process
+	return listen(name, port)
+}
+
+func listen(name, port string) error {
 	return http.ListenAndServe(":"+port, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprint(w, name+":"+port)
 	}))

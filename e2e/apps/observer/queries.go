@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -34,6 +35,10 @@ func answer(query string) (string, error) {
 		return distinct(responses(first, second, requests))
 	case "reach":
 		return reach(first, strings.Fields(second))
+	case "addresses":
+		return addresses()
+	case "connect":
+		return connect(strings.Fields(rest)), nil
 	case "absent":
 		return absence(rest)
 	case "sh":
@@ -118,7 +123,7 @@ func reach(port string, names []string) (string, error) {
 	for _, name := range names {
 		text, err := distinct(responses(name+":"+port, "", requests/4))
 		var lookup *net.DNSError
-		if errors.As(err, &lookup) && lookup.IsNotFound {
+		if (errors.As(err, &lookup) && lookup.IsNotFound) || errors.Is(err, syscall.ECONNREFUSED) {
 			continue
 		}
 		if err != nil {
@@ -127,6 +132,33 @@ func reach(port string, names []string) (string, error) {
 		lines = append(lines, name+" "+text)
 	}
 	return strings.Join(lines, "\n"), nil
+}
+
+func addresses() (string, error) {
+	all, err := net.InterfaceAddrs()
+	var found []string
+	for _, a := range all {
+		if n, ok := a.(*net.IPNet); ok && n.IP.To4() != nil && !n.IP.IsLoopback() {
+			found = append(found, n.IP.String())
+		}
+	}
+	return strings.Join(found, " "), err
+}
+
+// connect tries all addresses at once, because Docker drops the connections that it blocks.
+func connect(addrs []string) string {
+	open := make([]string, len(addrs))
+	var all sync.WaitGroup
+	for i, addr := range addrs {
+		all.Go(func() {
+			if c, err := net.DialTimeout("tcp", addr, 3*time.Second); err == nil {
+				open[i], _ = addr, c.Close()
+			}
+		})
+	}
+
+	all.Wait()
+	return strings.Join(open, " ")
 }
 
 func responses(url, host string, count int) (found []string, err error) {
