@@ -37,7 +37,7 @@ func Automatic(snap *state.Snapshot, j *state.Job) (r *state.SnapshotRestore, gr
 	}
 
 	r.Jobs = []state.RevertedJob{{
-		Namespace: j.Namespace, ID: j.ID, UndoneFrom: stable.Version + 1, Migrated: true,
+		Namespace: j.Namespace, ID: j.ID, UndoneFrom: lastUnchanged(snap, j, stable).Version + 1, Migrated: true,
 		KeepGroups: KeptGroups(snap, j, stable, groups),
 	}}
 	return r, groups
@@ -94,11 +94,12 @@ func ownSnapshots(snap *state.Snapshot, j, stable *state.Job,
 	}
 
 	// The volumes are restored all or none, because they would not match otherwise.
-	for _, u := range snap.SnapshotsAfter(j, stable.Version) {
+	old := lastUnchanged(snap, j, stable)
+	for _, u := range snap.SnapshotsAfter(j, old.Version) {
 		if !u.Used || !writesTo(snap, j, g, u.Volume) {
 			continue
 		}
-		if flaw := snapshotFlaw(snap, j, stable, u); flaw != "" && obstacle == "" {
+		if flaw := snapshotFlaw(snap, j, old, u); flaw != "" && obstacle == "" {
 			_, name := state.SplitVolumeKey(u.Volume)
 			obstacle = fmt.Sprintf("volume %q %s", name, flaw)
 		}
@@ -108,7 +109,7 @@ func ownSnapshots(snap *state.Snapshot, j, stable *state.Job,
 		return nil, ""
 	}
 
-	obstacle = cmp.Or(otherData(snap, j, g), obstacle, mayHaveAnswered(snap, j, stable.Version+1, group))
+	obstacle = cmp.Or(otherData(snap, j, g), obstacle, mayHaveAnswered(snap, j, old.Version+1, group))
 	if obstacle != "" {
 		return nil, obstacle
 	}
@@ -119,6 +120,28 @@ func ownSnapshots(snap *state.Snapshot, j, stable *state.Job,
 		return nil, "the old version was scaled to 0"
 	}
 	return volumes, ""
+}
+
+// lastUnchanged returns the last version before j that has the tasks of the stable one and only their data, such as a
+// version that raised a count. Its writes are those of the stable version, even if its deployment was interrupted.
+func lastUnchanged(snap *state.Snapshot, j, stable *state.Job) *state.Job {
+	last := stable
+	for version := stable.Version + 1; version < j.Version; version++ {
+		v := snap.JobVersion(j.Namespace, j.ID, version)
+		differs := func(g state.TaskGroup) bool {
+			return stable.Group(g.Name) == nil || !state.SameWork(stable, v, g.Name)
+		}
+
+		switch {
+		case v != nil && !slices.ContainsFunc(v.TaskGroups, differs):
+			last = v
+
+		// Other tasks may have changed the data, and no restore has undone that.
+		case v == nil || v.Rollout == nil || !v.Rollout.Undone:
+			return last
+		}
+	}
+	return last
 }
 
 // otherData returns why a group has data that a restore of its own pool volumes does not undo, or "".

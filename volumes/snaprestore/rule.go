@@ -160,7 +160,8 @@ func (h *history) staysUpdated(g *state.TaskGroup) bool {
 	return !rollsBack && !fallsBack
 }
 
-// emptiedBy returns a version that was deployed while the group had a count of 0, unless the older version is running.
+// emptiedBy returns a version that was deployed while the group had a count of 0, unless the older version is running
+// or has been asked for since.
 func (h *history) emptiedBy() *state.Job {
 	if h.isRunning || h.older.Group(h.group).Schedule != nil {
 		return nil
@@ -171,6 +172,11 @@ func (h *history) emptiedBy() *state.Job {
 		progress, covered := d.Rollout.Groups[h.group]
 		if !covered || d.Job.Version <= h.older.Version || i+1 == len(deployments) {
 			continue
+		}
+
+		// The user has deployed the older code again, even if that deployment has failed or been replaced.
+		if d.Job.Group(h.group).Count > 0 && sameCode(h.older, d.Job, h.group) {
+			return nil
 		}
 
 		before := deployments[i+1].Job
