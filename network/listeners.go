@@ -84,10 +84,7 @@ func hostListeners(ports map[uint16][]netip.Addr) (all []listener, err error) {
 		return nil, nil
 	}
 	for _, protocol := range []string{"tcp", "udp"} {
-		found, err := diagListeners(protocol)
-		if err != nil { // the kernel lacks the module; /proc is slower because it also lists every connection
-			found, err = procListeners(protocol)
-		}
+		found, err := listenersOf(protocol)
 		if err != nil {
 			return nil, fmt.Errorf("list the host's %s sockets: %w", protocol, err)
 		}
@@ -101,6 +98,15 @@ func hostListeners(ports map[uint16][]netip.Addr) (all []listener, err error) {
 		return cmp.Or(cmp.Compare(a.protocol, b.protocol), a.addr.Compare(b.addr))
 	})
 	return slices.Compact(all), nil
+}
+
+// listenersOf returns the addresses of the host's listening sockets of a protocol.
+func listenersOf(protocol string) ([]netip.AddrPort, error) {
+	found, err := diagListeners(protocol)
+	if err != nil { // the kernel lacks the module; /proc is slower because it also lists every connection
+		return procListeners(protocol)
+	}
+	return found, nil
 }
 
 // listenState returns the number of a protocol and the state of its listening sockets.

@@ -32,6 +32,9 @@ func (c *Client) describePorts(n *state.Node) {
 		texts = append(texts, strconv.Itoa(port))
 	}
 	n.Attributes[state.AttrAgentPorts] = strings.Join(texts, ",")
+	if ports := c.listeningPorts(); len(ports) > 0 {
+		n.Attributes[state.AttrListeningPorts] = joinPorts(ports)
+	}
 	if c.cfg.Catalog != nil { // its ports are not reserved, because jobs could use them before it existed
 		c.cfg.Catalog.Describe(n.Attributes)
 	}
