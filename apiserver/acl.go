@@ -146,6 +146,9 @@ func checkNotBuiltIn(name string) error {
 // checkPolicyName returns an error unless a policy can be stored under a name. A cluster that does not use the built-in
 // state.PolicyCI can have its own.
 func checkPolicyName(snap *state.Snapshot, name string) error {
+	if name == auth.PolicyHostAccess && snap.ACLPolicy(name) != nil { // it was stored before the name was reserved
+		return nil
+	}
 	if name != state.PolicyCI {
 		return checkNotBuiltIn(name)
 	}
@@ -166,6 +169,9 @@ func checkPolicyName(snap *state.Snapshot, name string) error {
 
 // checkPolicyDeletion returns an error if the policy in the path cannot be deleted.
 func (c *call) checkPolicyDeletion(snap *state.Snapshot) error {
+	if c.id() == auth.PolicyHostAccess && snap.ACLPolicy(c.id()) != nil {
+		return checkNotHeld(snap, c.id())
+	}
 	if c.id() != state.PolicyCI || snap.ACLPolicy(c.id()) == nil {
 		return checkNotBuiltIn(c.id())
 	}

@@ -73,6 +73,9 @@ func (c *call) bindSecret(snap *state.Snapshot, s apply.Secret, to *boundSecrets
 		return err
 	}
 
+	if err := c.checkVariableReaders(s.Namespace, s.Path); err != nil {
+		return err
+	}
 	if err := checkItems(s.Path, items); err != nil { // the stored items count too
 		return err
 	}

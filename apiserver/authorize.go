@@ -194,7 +194,7 @@ func (c *call) checkObjectAccess(snap *state.Snapshot) error {
 	case notFound == nil:
 		return nil
 	case namespace != "" && g.Allows(need, namespace):
-		return c.checkNodeExec(snap)
+		return c.checkTaskAccess(snap)
 	case namespace != "" && (g.Allows(api.CapReadJob, namespace) || g.Allows(api.CapListJobs, namespace)):
 		return c.permissionDenied(need, namespace)
 	}

@@ -123,7 +123,7 @@ func withPeerIdentity(ctx context.Context, c net.Conn) context.Context {
 
 // userCapabilities returns the capabilities that a user can have.
 func userCapabilities() map[api.Capability]bool {
-	caps := map[api.Capability]bool{api.CapAllocNodeExec: true} // not the capability of any route
+	caps := map[api.Capability]bool{api.CapAllocNodeExec: true, api.CapHostAccess: true} // no route has these
 	for _, r := range api.Routes() {
 		caps[r.Capability] = !r.Capability.OfAgents()
 	}

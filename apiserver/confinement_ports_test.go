@@ -1,20 +1,11 @@
 package apiserver
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/drover-io/drover/internal/testing/statetest"
 	"github.com/drover-io/drover/state"
 )
-
-func TestUnprivilegedPortsExcludeEveryCatalog(t *testing.T) {
-	nodes := []*state.Node{{}, {Attributes: map[string]string{state.AttrCatalogPorts: "8501,53"}}}
-	want := state.PortRanges{"1024-8499", "8502-8599", "8601-65535"}
-	if got := unprivilegedPorts(slices.Values(nodes)); !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
-}
 
 func TestNetworkPolicyProtectsHostPorts(t *testing.T) {
 	withPolicy := func(c *statetest.Cluster) {

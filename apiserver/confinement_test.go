@@ -48,7 +48,7 @@ func TestConfinedCallerStoresOnlyUnprivilegedJobs(t *testing.T) {
 			"artifact":        {func(g *state.TaskGroup) { g.Tasks[0].Artifacts = artifacts }, false},
 			"attached policy": {func(g *state.TaskGroup) { g.Name = "admin" }, false},
 			"high port":       {port(8080), true},
-			"low port":        {port(22), false},
+			"SSH port":        {port(22), false},
 
 			"forwardauth":               {tag(middleware + "forwardAuth.address=http://auth"), false},
 			"forwardauth of canaries":   {func(g *state.TaskGroup) { g.Services = canary }, false},
@@ -64,7 +64,8 @@ func TestConfinedCallerStoresOnlyUnprivilegedJobs(t *testing.T) {
 			cmd, apply := state.RegisterJob{Job: job}, state.ApplyJobs{Jobs: []state.AppliedJob{{Job: job}}}
 			wantAllowed(t, name, h.admitAsCI(cmd), tt.want)
 			wantAllowed(t, name+", applied", h.admitAsCI(apply), tt.want)
-			wantAllowed(t, name+", with submit-job", h.admitAsCI(cmd, granting("*", api.CapSubmitJob)), true)
+			wantAllowed(t, name+", with submit-job", h.admitAsCI(cmd, granting("*", api.CapSubmitJob)), tt.want)
+			wantAllowed(t, name+", with host-access", h.admitAsCI(cmd, granting("*", api.CapHostAccess)), true)
 		}
 	})
 }
@@ -162,14 +163,16 @@ func TestDownloadsAreGuarded(t *testing.T) {
 		h.placeJob(job, "c1")
 		node := netip.MustParseAddr(testNode("c1").HostIP)
 
-		guardOf := func(namespace string, capability api.Capability) *netguard.Guard {
-			c := h.callWith("image.resolve?namespace="+namespace, granting("*", capability))
+		guardOf := func(namespace string, capabilities ...api.Capability) *netguard.Guard {
+			c := h.callWith("image.resolve?namespace="+namespace, granting("*", capabilities...))
 			return netguard.FromContext(c.downloadContext())
 		}
-		if guardOf("default", api.CapSubmitJob) != nil || guardOf("default", api.CapDeployContainers) == nil {
+		withHostAccess := guardOf("default", api.CapSubmitJob, api.CapHostAccess)
+		if withHostAccess != nil || guardOf("default", api.CapSubmitJob) == nil {
 			t.Fatal("in an unrestricted namespace, exactly the confined callers must be guarded")
 		}
-		if g := guardOf("team", api.CapSubmitJob); g == nil || !slices.Contains(g.Nodes, node) || !g.Pods.IsValid() {
+		g := guardOf("team", api.CapSubmitJob, api.CapHostAccess)
+		if g == nil || !slices.Contains(g.Nodes, node) || !g.Pods.IsValid() {
 			t.Fatalf("a restricted namespace has the guard %+v", g)
 		}
 
@@ -194,7 +197,7 @@ func TestDownloadsAreGuarded(t *testing.T) {
 func TestSubmittedJobCannotNameAParent(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		for _, name := range []string{"a new job", "an update"} {
-			job := testJob("web", 1)
+			job := inContainer(testJob("web", 1))
 			job.ParentID = "admin"
 			if err := h.submit("developer", job); err != nil || h.current().Job("default", "web").ParentID != "" {
 				t.Errorf("%s keeps its parent, or is rejected: %v", name, err)

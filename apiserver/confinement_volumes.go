@@ -44,8 +44,8 @@ func (c *call) confineVolumes(snap *state.Snapshot, job *state.Job) error {
 
 			// NoHostVolume would deny the granted names too. checkConfined refuses an ungranted host volume.
 			if hasHostVolume(snap, job.Namespace, names) && !hasHostVolume(snap, job.Namespace, ungranted) {
-				return c.refusePrivileged("job "+job.ID, []string{fmt.Sprintf("volume %q in a per_alloc block of "+
-					"host volumes (have a host_volume rule grant all its names)", ungranted[0])})
+				return c.refuseUses(job.Namespace, "job "+job.ID, []string{fmt.Sprintf("volume %q in a per_alloc "+
+					"block of host volumes (have a host_volume rule grant all its names)", ungranted[0])})
 			}
 			sources = append(sources, r.Source)
 		}

@@ -187,6 +187,9 @@ func (c *call) putCSIVolume(spec *api.CSIVolume, register bool) (key string, err
 	if err != nil {
 		return "", api.NewError(api.CodeInvalid, "", "volume %.200q: %s", spec.ID, err)
 	}
+	if err := c.checkVolumeUsers(v.Name, namespace); err != nil { // it may be a clone of the caller's own
+		return "", err
+	}
 	if err := c.checkMountGroup(snap, v); err != nil {
 		return "", err
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/state"
 )
 
 func execHandlers() handlers {
@@ -14,28 +13,6 @@ func execHandlers() handlers {
 		"job.exec.start": withBody(startExecJob),
 		"job.exec.stop":  respond(stopExecJob),
 	}
-}
-
-// checkNodeExec requires the alloc-node-exec capability to run a command in a raw_exec task, or to write files that
-// such a task may run. An upload can reach the directory of any task.
-func (c *call) checkNodeExec(snap *state.Snapshot) error {
-	a := snap.Alloc(c.id())
-	if c.rt.Capability != api.CapAllocExec || c.rt.Name == "alloc.port-forward" ||
-		c.grant.Allows(api.CapAllocNodeExec, a.Namespace) {
-		return nil
-	}
-
-	own := snap.JobGroupOf(a)
-	job := *own.Job
-	job.TaskGroups = []state.TaskGroup{*own.Group}
-	uses := append(c.privileges(snap, &job), c.unsafeVolumes(snap, &job)...)
-	if len(uses) == 0 {
-		return nil
-	}
-
-	err := c.permissionDenied(api.CapAllocNodeExec, a.Namespace)
-	err.Message += ": the job uses " + uses[0]
-	return err
 }
 
 // ExecFunc runs a command until it exits, and kills it when ctx is done. If the command cannot be started, ExecFunc

@@ -7,6 +7,7 @@ import (
 	"uuid"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/hostaccess"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,8 +31,7 @@ func startExecJob(c *call, req *api.ExecJobRequest) (*api.ExecJobResponse, error
 			return nil, err
 		}
 	}
-	revives := dormant && len(c.privileges(snap, v)) > 0
-	if err := c.checkNodeAccess(job, target.task, revives); err != nil {
+	if err := c.checkCopyAccess(snap, v, v.Group(target.group), dormant); err != nil {
 		return nil, err
 	}
 
@@ -57,14 +57,15 @@ func startExecJob(c *call, req *api.ExecJobRequest) (*api.ExecJobResponse, error
 }
 
 func stopExecJob(c *call) (*api.ExecJobResponse, error) {
-	run, err := c.job(c.s.b.State.Snapshot())
+	snap := c.s.b.State.Snapshot()
+	run, err := c.job(snap)
 	if err != nil {
 		return nil, err
 	}
 	if run.IdleTask() == "" {
 		return nil, api.NewError(api.CodeInvalid, "", "job %s was not started by `drover exec --new`", run.ID)
 	}
-	if err := c.checkNodeAccess(run, run.OneOffTask(), false); err != nil {
+	if err := c.checkCopyAccess(snap, run, &run.TaskGroups[0], false); err != nil {
 		return nil, err
 	}
 
@@ -74,21 +75,21 @@ func stopExecJob(c *call) (*api.ExecJobResponse, error) {
 	return execJobResponse(run), err
 }
 
-// checkNodeAccess is like checkNodeExec for a copy of a task. revives is set if the task is privileged and dormant.
-func (c *call) checkNodeAccess(job *state.Job, task *state.Task, revives bool) error {
-	reachesNode := revives || task.Driver == "raw_exec"
-	if !reachesNode || c.grant.Allows(api.CapAllocNodeExec, job.Namespace) {
+// checkCopyAccess is like checkTaskAccess for a copy of a task of a group. If the task is dormant, no part of its job
+// may be privileged.
+func (c *call) checkCopyAccess(snap *state.Snapshot, job *state.Job, g *state.TaskGroup, dormant bool) error {
+	if c.grant.Allows(api.CapAllocNodeExec, job.Namespace) {
 		return nil
 	}
 
-	err := c.permissionDenied(api.CapAllocNodeExec, job.Namespace)
-	if revives {
-		err.Message += ": the job is privileged, and the task is stopped or does not run continuously"
-	} else {
-		err.Message += ": raw_exec tasks run directly on their node"
+	uses := c.groupUses(snap, job, g)
+	if len(uses) == 0 && dormant {
+		uses = hostaccess.Uses(snap, c.grant.Rights, job)
 	}
-	c.audit(c.r.URL.Path, err)
-	return err
+	if len(uses) > 0 {
+		return c.refuseUses(job.Namespace, "job "+job.ID, uses)
+	}
+	return nil
 }
 
 func execJobResponse(run *state.Job) *api.ExecJobResponse {

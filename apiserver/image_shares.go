@@ -9,6 +9,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageimport"
+	"github.com/drover-io/drover/auth"
+	"github.com/drover-io/drover/auth/hostaccess"
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/state"
 )
@@ -117,8 +119,7 @@ func (c *call) checkShareName(snap *state.Snapshot, name string) error {
 
 	// The image would run with the privileges of such a job, at the latest when the job is submitted again.
 	exceedsCaller := func(j *state.Job) bool {
-		mayRunAny := c.grant.Allows(api.CapSubmitJob, j.Namespace) && !c.grant.Confined(api.CapSubmitJob, j.Namespace)
-		return !mayRunAny && len(c.privileges(snap, j)) > 0
+		return !c.grant.Allows(api.CapHostAccess, j.Namespace) && len(hostaccess.Uses(snap, c.grant.Rights, j)) > 0
 	}
 	if slices.ContainsFunc(images.VersionsNaming(snap, name), exceedsCaller) {
 		return api.NewError(api.CodeForbidden, "choose another name",
@@ -165,7 +166,7 @@ func (c *call) shareWarnings(snap *state.Snapshot, job *state.Job) (warnings []s
 				"anyone who may deploy there can have imported", job.ID, images.Label(img), owner))
 		}
 	}
-	if len(warnings) == 0 || len(c.s.ownCall(c.ctx).privileges(snap, job)) == 0 {
+	if len(warnings) == 0 || len(hostaccess.Uses(snap, auth.RightsOf(), job)) == 0 {
 		return nil
 	}
 	return warnings

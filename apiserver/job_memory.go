@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -57,6 +58,7 @@ func storedJobs(snap *state.Snapshot, cmd state.Command) []state.AppliedJob {
 		if parent := snap.Job(cmd.Namespace, cmd.JobID); parent != nil {
 			run := *parent
 			run.ID, run.Payload, run.Meta = cmd.RunID, cmd.Payload, cmd.Meta
+			run.Priority = cmp.Or(cmd.Priority, parent.Priority)
 			return []state.AppliedJob{{Job: &run}}
 		}
 	}

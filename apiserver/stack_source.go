@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/git/gitfetch"
 	"github.com/drover-io/drover/apply/git/stacksource"
-	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -181,14 +181,23 @@ func (c *call) warnOfNamesakes(snap *state.Snapshot) (warnings []string) {
 	return warnings
 }
 
-// checkDelegation returns an error unless a policy can apply a stack in a namespace.
+// checkDelegation returns an error unless the policies of a source can apply a stack in a namespace.
 func checkDelegation(snap *state.Snapshot, policy, namespace string) error {
-	if err := checkPoliciesExist(snap, []string{policy}); err != nil {
+	names := strings.Split(policy, ",")
+	if err := checkPoliciesExist(snap, names); err != nil {
 		return err
 	}
-	if !auth.RightsOf(auth.Policy(snap, policy)).Allows(api.CapSubmitJob, namespace) {
+	if !sourceRights(snap, policy).Allows(api.CapSubmitJob, namespace) {
 		return api.NewError(api.CodeInvalid, "choose another --policy or --namespace",
 			"policy %s cannot submit jobs in namespace %.200s", policy, namespace)
+	}
+
+	// Such a name would outlive its namespace, and then apply to a new one of the same name.
+	for _, name := range names {
+		if scope := api.PolicyScope(name); scope != "" && scope != namespace {
+			return api.NewError(api.CodeInvalid, "remove it from --policy",
+				"policy %s is not for the stack's namespace %.200s", name, namespace)
+		}
 	}
 	return nil
 }

@@ -70,6 +70,9 @@ func (c *call) checkAccessTo(namespace, path, action string) error {
 		c.audit("variable "+namespace+"/"+path, err)
 		return err
 	}
+	if action == state.VariableWrite || action == state.VariableDestroy {
+		return c.checkVariableReaders(namespace, path)
+	}
 	return nil
 }
 

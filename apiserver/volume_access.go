@@ -55,7 +55,10 @@ func (c *call) writableVolume(snap *state.Snapshot) (*volumeEntry, error) {
 		return nil, api.NewError(api.CodeForbidden, "ask an operator to run `drover volume assign`",
 			"volume %s has no owner yet", c.id())
 	}
-	return e, c.checkVolumeWrite(owner)
+	if err := c.checkVolumeWrite(owner); err != nil {
+		return e, err
+	}
+	return e, c.checkVolumeUsers(e.owner.Name, e.owner.Namespaces()...)
 }
 
 // shareVolume requires write access to both namespaces, because sharing changes which volume the name refers to in the
@@ -65,6 +68,9 @@ func shareVolume(c *call, req *api.VolumeShareRequest) (*api.WriteResponse, erro
 	e, err := c.writableVolume(snap)
 	if err == nil {
 		err = c.checkVolumeWrite(req.Namespaces...)
+	}
+	if err == nil {
+		err = c.checkVolumeUsers(e.owner.Name, req.Namespaces...)
 	}
 	if err != nil {
 		return nil, err
@@ -81,6 +87,9 @@ func assignVolume(c *call, req *api.VolumeAssignRequest) (*api.WriteResponse, er
 	e, err := c.writableVolume(snap)
 	if err == nil && req.Namespace != "" {
 		err = c.checkVolumeWrite(req.Namespace)
+	}
+	if err == nil {
+		err = c.checkVolumeUsers(e.owner.Name, req.Namespace)
 	}
 	if err != nil {
 		return nil, err
@@ -235,7 +244,7 @@ func (c *call) checkDataAccess(e *volumeEntry, write bool) error {
 		err = api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
 			"a host_volume rule of your policies forbids this access to volume %s", c.id())
 	default:
-		return nil
+		return c.checkVolumeUsers(e.owner.Name, e.owner.Namespaces()...)
 	}
 	c.audit(c.r.URL.Path, err)
 	return err

@@ -68,6 +68,9 @@ func (c *call) undelete(snap *state.Snapshot, copies []api.DeletedCopy,
 	if err := c.checkVolumeWrite(owners...); err != nil {
 		return nil, err
 	}
+	if err := c.checkVolumeUsers(c.id(), owners...); err != nil {
+		return nil, err
+	}
 
 	newest := copies[0].Generation
 	cmd := state.UndeleteVolume{

@@ -11,6 +11,9 @@ import (
 // PolicyManagement is the built-in policy that allows everything.
 const PolicyManagement = "management"
 
+// PolicyHostAccess is the built-in policy that extends the other policies of its holder to privileged jobs.
+const PolicyHostAccess = "host-access"
+
 // BuiltInPolicies returns the policies that every cluster has, sorted by name. They cannot be modified.
 func BuiltInPolicies() []*state.ACLPolicy {
 	const read, write = state.AccessRead, state.AccessWrite
@@ -21,26 +24,31 @@ func BuiltInPolicies() []*state.ACLPolicy {
 		}
 		return []state.NamespaceRule{rule}
 	}
-	// it can run raw_exec jobs, so withholding this would protect nothing
-	developer := allNamespaces(write, api.CapAllocNodeExec)
+	developer := allNamespaces(write)
 	developer[0].Variables = []state.VariableRule{{Path: "*",
 		Capabilities: []string{state.VariableList, state.VariableWrite}}}
-	return []*state.ACLPolicy{
+	policies := []*state.ACLPolicy{
 		{
 			Name: state.PolicyCI, Description: "deploys containers that have no access to the nodes; for CI pipelines",
 			Namespaces: allNamespaces(read, api.CapDeployContainers, api.CapReadLogs, api.CapCSIMountVolume),
 			Node:       read, Image: read, Volume: read,
 		},
 		{
-			Name: "deployer", Description: "runs any job, even as root on the nodes, unless its namespace forbids that",
+			Name: "deployer", Description: "deploys and restarts containers that have no access to the nodes",
 			Namespaces: allNamespaces(read, api.CapSubmitJob, api.CapDispatchJob, api.CapAllocLifecycle,
 				api.CapReadLogs, api.CapCSIMountVolume),
-			Node: read, Image: write, Volume: read,
+			Node: read, Image: read, Volume: read,
 		},
 		{
 			Name:        "developer",
-			Description: "runs jobs, has exec and file access to tasks, and writes but cannot read variables",
-			Namespaces:  developer, Node: read, Agent: read, Image: write, Volume: read,
+			Description: "runs containers, has exec and file access to them, and writes but cannot read variables",
+			Namespaces:  developer, Node: read, Agent: read, Image: read, Volume: read,
+		},
+		{
+			Name:        PolicyHostAccess,
+			Description: "extends other policies to jobs that have access to the nodes; amounts to root on them",
+			Namespaces:  allNamespaces("", api.CapHostAccess),
+			Image:       write, // an imported image replaces those of its name, also in privileged jobs
 		},
 		{Name: PolicyManagement, Description: "has full access, including ACL management"},
 		{
@@ -58,11 +66,17 @@ func BuiltInPolicies() []*state.ACLPolicy {
 			Volume: read,
 		},
 	}
+
+	for _, p := range policies {
+		p.ExplicitNodeExec = true // otherwise alloc-exec would include alloc-node-exec
+	}
+	return policies
 }
 
 // Policy returns the built-in or user-defined policy with the given name, or nil.
 func Policy(snap *state.Snapshot, name string) *state.ACLPolicy {
-	if name == state.PolicyCI && snap.ACLPolicy(name) != nil { // it was stored before the name was reserved
+	reservedLater := name == state.PolicyCI || name == PolicyHostAccess
+	if reservedLater && snap.ACLPolicy(name) != nil { // it was stored before the name was reserved
 		return snap.ACLPolicy(name)
 	}
 	if p := builtIn(name); p != nil {
@@ -95,7 +109,9 @@ func PoliciesWith(c api.Capability) (names []string) {
 }
 
 // ScopablePolicies returns the names of the built-in policies that can be limited to a namespace.
-func ScopablePolicies() []string { return []string{state.PolicyCI, "deployer", "developer", "viewer"} }
+func ScopablePolicies() []string {
+	return []string{state.PolicyCI, "deployer", "developer", PolicyHostAccess, "viewer"}
+}
 
 // scopedPolicy returns a built-in policy that is limited to one namespace, or nil if name does not refer to one.
 // Outside the namespace, the policy can only read nodes, whose responses omit other namespaces.
@@ -109,8 +125,6 @@ func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	p := builtIn(base)
 	rule := p.Namespaces[0]
 	rule.Name = namespace
-	rule.Capabilities = slices.DeleteFunc(rule.Capabilities, // a shell on a node is not limited to a namespace
-		func(c string) bool { return c == string(api.CapAllocNodeExec) })
 	for i := range rule.Variables { // they count against the namespace's quota
 		rule.Variables[i].Capabilities = append(rule.Variables[i].Capabilities, state.VariableDestroy)
 	}

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/api"
@@ -42,6 +43,58 @@ func TestScopedPolicyStaysInItsNamespace(t *testing.T) {
 		if r.Somewhere(c) {
 			t.Errorf("the policy grants %s", c)
 		}
+	}
+}
+
+func TestOnlyHostAccessReachesTheNodes(t *testing.T) {
+	for _, p := range BuiltInPolicies() {
+		r := rights(p)
+		isRoot := r.Somewhere(api.CapHostAccess) || r.Somewhere(api.CapAllocNodeExec) ||
+			r.Somewhere(api.CapSubmitJob) && r.Allows(api.CapImageWrite, "")
+		if isRoot != (p.Name == PolicyManagement) {
+			t.Errorf("policy %s alone reaches the nodes: %t", p.Name, isRoot)
+		}
+	}
+}
+
+func TestHostAccessExtendsOtherPolicies(t *testing.T) {
+	snap := snapshotAfter(t)
+	for names, want := range map[string]string{ // the namespaces with submit-job, and a + for host access
+		"developer":                       "default shop",
+		"developer host-access":           "default+ shop+",
+		"developer host-access@shop":      "default shop+",
+		"host-access deployer@shop":       "shop+",
+		"ci@shop host-access@shop":        "shop+",
+		"ci@default host-access@shop":     "default",
+		"viewer host-access":              "",
+		"ci@shop host-access@shop viewer": "shop+",
+	} {
+		var policies []*state.ACLPolicy
+		for name := range strings.FieldsSeq(names) {
+			policies = append(policies, Policy(snap, name))
+		}
+		r := rights(policies...)
+
+		var got []string
+		for _, namespace := range []string{"default", "shop"} {
+			switch {
+			case r.Confined(api.CapSubmitJob, namespace):
+				got = append(got, namespace)
+			case r.Allows(api.CapSubmitJob, namespace) && r.Allows(api.CapAllocNodeExec, namespace):
+				got = append(got, namespace+"+")
+			}
+		}
+		if strings.Join(got, " ") != want || r.IsPipeline() != strings.HasPrefix(names, "ci") {
+			t.Errorf("%s: got %q and pipeline = %t, want %q", names, got, r.IsPipeline(), want)
+		}
+	}
+}
+
+func TestStoredPolicyNamedHostAccessKeepsItsRules(t *testing.T) {
+	snap := snapshotAfter(t, state.PutACLPolicy{Policy: &state.ACLPolicy{Name: PolicyHostAccess, Node: "write"}})
+	token := &state.ACLToken{SecretHash: "h", Policies: []string{"developer", PolicyHostAccess}}
+	if r := new(RightsCache).Of(snap, token); r.Somewhere(api.CapHostAccess) || !r.Allows(api.CapNodeWrite, "") {
+		t.Errorf("got %+v", r)
 	}
 }
 

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -8,15 +9,33 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Confined reports whether r grants c in a namespace only through api.CapDeployContainers.
+// Confined reports whether r grants c in a namespace, but only for unprivileged jobs. That concerns the capabilities
+// with which a caller chooses what a job runs. An autoscaler, which may do nothing but scale, has none of them.
 func (r *Rights) Confined(c api.Capability, namespace string) bool {
 	n := r.forNamespace(namespace)
-	return n != nil && n.confines(c)
+	if n == nil || !n.granted[c] || n.granted[api.CapHostAccess] {
+		return false
+	}
+
+	scalesAsSubmitter := c == api.CapScaleJob && n.granted[api.CapSubmitJob]
+	return c == api.CapSubmitJob || c == api.CapDispatchJob || scalesAsSubmitter
 }
 
-func (n *namespaceRights) confines(c api.Capability) bool {
-	changesJobs := c == api.CapSubmitJob || c == api.CapScaleJob || c == api.CapDispatchJob
-	return changesJobs && n.granted[api.CapDeployContainers] && !n.granted[c]
+// addHostAccess adds PolicyHostAccess to the sorted rules of the other policies. As a rule of its own, it would hide
+// those that are less specific, and be hidden by the others. pattern is "*" or the name of a namespace.
+func (r *Rights) addHostAccess(pattern string) {
+	if n := r.forNamespace(pattern); pattern != "*" && n != nil && n.pattern != pattern {
+		own := *n
+		own.pattern, own.granted = pattern, maps.Clone(n.granted)
+		r.namespaces = slices.Insert(r.namespaces, 0, own)
+	}
+
+	for _, n := range r.namespaces {
+		if pattern == "*" || n.pattern == pattern {
+			n.granted[api.CapHostAccess] = true
+			n.granted.addImplied()
+		}
+	}
 }
 
 // Includes reports whether a caller with r gains no permission from running a task to which p is attached.
@@ -40,12 +59,15 @@ func (r *Rights) includesRule(p *state.ACLPolicy, rule *state.NamespaceRule) boo
 		}
 	}
 
-	for c := range grantedBy(p, rule) {
+	granted := grantedBy(p, rule)
+	for c := range granted {
 		switch c {
-		case state.AccessDeny:
+		case state.AccessDeny, api.CapDeployContainers: // the latter only stands for other capabilities
 			continue
-		case api.CapSubmitJob, api.CapScaleJob, api.CapDispatchJob: // the task would not be confined
-			return false
+		case api.CapScaleJob:
+			if !granted[api.CapSubmitJob] { // the task would not be confined
+				c = api.CapHostAccess
+			}
 		case api.CapVariables: // any job can read those of its namespace
 			c = api.CapSubmitJob
 		}

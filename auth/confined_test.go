@@ -17,7 +17,8 @@ func variablePolicy(namespace, capability string) *state.ACLPolicy {
 
 func TestConfined(t *testing.T) {
 	r := rights(namespacePolicy("ci", "", deployContainers), namespacePolicy("read", "read"),
-		namespacePolicy("both", "", deployContainers, "submit-job"))
+		namespacePolicy("write", "write"), namespacePolicy("host", "", "submit-job", "host-access"),
+		namespacePolicy("scale", "scale"), namespacePolicy("dispatch", "", "dispatch-job"))
 	for _, tt := range []struct {
 		namespace         string
 		capability        api.Capability
@@ -27,7 +28,13 @@ func TestConfined(t *testing.T) {
 		{"ci", api.CapScaleJob, true, true},
 		{"ci", api.CapDispatchJob, true, true},
 		{"ci", api.CapAllocExec, false, false},
-		{"both", api.CapSubmitJob, true, false},
+		{"write", api.CapSubmitJob, true, true},
+		{"write", api.CapScaleJob, true, true},
+		{"write", api.CapDispatchJob, true, true},
+		{"host", api.CapSubmitJob, true, false},
+		{"host", api.CapScaleJob, true, false},
+		{"scale", api.CapScaleJob, true, false},
+		{"dispatch", api.CapDispatchJob, true, true},
 		{"read", api.CapSubmitJob, false, false},
 		{"other", api.CapSubmitJob, false, false},
 	} {
@@ -60,9 +67,10 @@ func TestIncludes(t *testing.T) {
 		"executes commands":       {namespacePolicy("team-a", "", "alloc-exec"), false},
 
 		"deploys containers": {namespacePolicy("team-a", "", deployContainers), true},
-		"submits any job":    {namespacePolicy("team-a", "", "submit-job"), false},
+		"submits jobs":       {namespacePolicy("team-a", "", "submit-job"), true},
+		"has host access":    {namespacePolicy("team-a", "", "submit-job", "host-access"), false},
 		"scales any job":     {namespacePolicy("team-a", "", "scale-job"), false},
-		"dispatches any job": {namespacePolicy("team-a", "", "dispatch-job"), false},
+		"dispatches jobs":    {namespacePolicy("team-a", "", "dispatch-job"), true},
 
 		"reads variables":           {variablePolicy("team-a", state.VariableRead), true},
 		"reads variables elsewhere": {variablePolicy("other", state.VariableRead), false},

@@ -8,6 +8,7 @@
 //   - trust: the cluster's CA, its members' keys and certificates, invitations, and mutual TLS between agents
 //   - identity: signs and verifies the tokens of tasks, which package runtime delivers and renews
 //   - sso: verifies the ID tokens of OpenID Connect issuers, and maps their claims to policies
+//   - hostaccess: which jobs are privileged, and so need the policy host-access
 //   - audit: a server's log of actions and denied requests
 //
 // The rows are in state/acl*.go and state/trust*.go. The handlers are apiserver/acl*.go, apiserver/sso*.go,

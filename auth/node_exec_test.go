@@ -23,7 +23,7 @@ func TestNodeExec(t *testing.T) {
 			t.Errorf("at feature level %d an old policy has lost alloc-node-exec", s.Snapshot().Level())
 		}
 	}
-	for name, want := range map[string]bool{"new": false, "developer": true, "developer@default": false} {
+	for name, want := range map[string]bool{"new": false, "developer": false, "developer@default": false} {
 		r := rights(Policy(s.Snapshot(), name))
 		if !r.Allows(api.CapAllocExec, "default") || r.Allows(api.CapAllocNodeExec, "default") != want {
 			t.Errorf("policy %s: want alloc-exec, and alloc-node-exec = %t", name, want)

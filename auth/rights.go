@@ -108,13 +108,14 @@ func (r *Rights) forNamespace(namespace string) *namespaceRights {
 }
 
 func (n *namespaceRights) allows(c api.Capability) bool {
-	return !n.denied && (n.granted[c] || n.confines(c))
+	return !n.denied && n.granted[c]
 }
 
 // compile merges policies into Rights.
 func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 	r := &Rights{cluster: capabilities{}}
 	denied := capabilities{}
+	var hostAccess []string // the patterns of PolicyHostAccess
 	for p := range policies {
 		if p.Name == PolicyManagement {
 			return AllRights()
@@ -132,6 +133,10 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 					r.cluster[c] = true
 				}
 			}
+		}
+		if unscoped == PolicyHostAccess && p.CreateIndex == 0 { // a stored policy may have the name too
+			hostAccess = append(hostAccess, p.Namespaces[0].Name)
+			continue
 		}
 		for i := range p.Namespaces {
 			r.add(p, &p.Namespaces[i])
@@ -160,6 +165,9 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 	}
 	slices.SortFunc(r.mounts, func(a, b state.HostVolumeRule) int { return order(a.Name, b.Name) })
 	slices.SortFunc(r.namespaces, func(a, b namespaceRights) int { return order(a.pattern, b.pattern) })
+	for _, pattern := range hostAccess {
+		r.addHostAccess(pattern)
+	}
 	return r
 }
 
@@ -175,8 +183,7 @@ func (r *Rights) add(p *state.ACLPolicy, rule *state.NamespaceRule) {
 
 	granted := grantedBy(p, rule)
 	maps.Copy(n.granted, granted)
-	submits := granted[api.CapSubmitJob] || granted[api.CapDeployContainers]
-	if submits && p.Semantics != state.SemanticsNomad {
+	if granted[api.CapSubmitJob] && p.Semantics != state.SemanticsNomad {
 		n.mountsUnlisted = true
 	}
 }
@@ -197,20 +204,9 @@ func grantedBy(p *state.ACLPolicy, rule *state.NamespaceRule) capabilities {
 		granted[api.Capability(capability)] = true
 	}
 
-	if granted[api.CapSubmitJob] {
-		granted[api.CapScaleJob], granted[api.CapParseJob] = true, true
-	}
-	if granted[api.CapDeployContainers] {
-		granted[api.CapParseJob] = true
-	}
+	granted.addImplied()
 	if granted[api.CapReadFS] && (nomad || p.WrittenAtLevel >= feature.LogsWithFiles) {
 		granted[api.CapReadLogs] = true
-	}
-	if granted[api.CapCSIListVolume] || granted[api.CapCSIReadVolume] || granted[api.CapCSIWriteVolume] {
-		granted[api.CapVolumeRead] = true
-	}
-	if granted[api.CapCSIWriteVolume] {
-		granted[api.CapVolumeWrite] = true
 	}
 	for _, v := range rule.Variables {
 		if !slices.Contains(v.Capabilities, state.VariableDeny) {
@@ -218,6 +214,25 @@ func grantedBy(p *state.ACLPolicy, rule *state.NamespaceRule) capabilities {
 		}
 	}
 	return granted
+}
+
+// addImplied adds the capabilities that others include.
+func (granted capabilities) addImplied() {
+	if granted[api.CapDeployContainers] {
+		granted[api.CapSubmitJob], granted[api.CapDispatchJob] = true, true
+	}
+	if granted[api.CapSubmitJob] {
+		granted[api.CapScaleJob], granted[api.CapParseJob] = true, true
+	}
+	if granted[api.CapHostAccess] {
+		granted[api.CapAllocNodeExec] = true
+	}
+	if granted[api.CapCSIListVolume] || granted[api.CapCSIReadVolume] || granted[api.CapCSIWriteVolume] {
+		granted[api.CapVolumeRead] = true
+	}
+	if granted[api.CapCSIWriteVolume] {
+		granted[api.CapVolumeWrite] = true
+	}
 }
 
 // NamespacePatterns returns the names and patterns of the namespaces in which r grants anything, most specific first.

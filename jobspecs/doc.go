@@ -40,7 +40,7 @@
 //     that compares Node.Level with the field's level, and list it in agentFeatures in state/job_fields_test.go.
 //  6. Implement it in package sched or runtime. For drivers, add it to runtime.TaskSpec in runtime/driver.go, set it in
 //     runtime/spec.go, and handle it in runtime/containerd and runtime/exec. If it gives access to the host, restrict
-//     it in state/namespace_host_access.go.
+//     it in state/namespace_host_access.go. Otherwise, list it in auth/hostaccess/testdata/harmless.txt.
 //  7. Add it to the job generator (e2e/model/soak/jobgen/doc.go). If Compose or Kubernetes has an equivalent, convert
 //     that in package compose or jobspecs/kubernetes.
 //  8. Add a story to testdata, describe the attribute in the manual, and run go test ./jobspecs -rewrite, which also

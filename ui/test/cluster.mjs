@@ -77,9 +77,11 @@ export async function call(url, method, path, body) {
 export const viewerToken = async (url) =>
   (await call(url, "PUT", "/v1/acl/token", { Policies: ["viewer"], Name: `viewer-${crypto.randomUUID()}` })).SecretID;
 
-/** Creates a token with the policy that people use for everyday work. */
-export const developerToken = async (url) =>
-  (await call(url, "PUT", "/v1/acl/token", { Policies: ["developer"], Name: `dev-${crypto.randomUUID()}` })).SecretID;
+/** Creates a token with the policy that people use for everyday work. Tasks of the fake driver need host access. */
+export async function developerToken(url) {
+  const token = { Policies: ["developer", "host-access"], Name: `dev-${crypto.randomUUID()}` };
+  return (await call(url, "PUT", "/v1/acl/token", token)).SecretID;
+}
 
 /** Registers a job with one group. The script configures its task; see package runtime/fake. */
 export function runJob(

@@ -98,8 +98,10 @@ test("a token is shown once, has its policy, and is denied other actions", async
   await dialog().getByLabel("Name", { exact: true }).fill("pipeline <i>");
   assert.equal(await dialog().getByLabel("Policy").inputValue(), "ci");
   await dialog().getByLabel("Policy").selectOption("deployer");
-  await dialog().getByText("deployer is as powerful as management").waitFor();
   await dialog().getByLabel("In namespace").selectOption("team-a");
+  await dialog().getByLabel("Host access").check();
+  await dialog().getByText("--policy deployer@team-a --policy host-access@team-a").waitFor();
+  await dialog().getByLabel("Host access").uncheck();
   await dialog().getByText("--name 'pipeline <i>' --policy deployer@team-a --ttl 720h").waitFor();
   await press("Create token", dialog());
   secret = await page.locator(".copyable code").first().textContent();

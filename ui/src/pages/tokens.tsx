@@ -8,7 +8,17 @@ import { pluralize, shortID } from "../format";
 import { useQuery } from "../live";
 import { AddNode } from "../manage/addnode";
 import { clientAddresses, Environment, remoteBase } from "../manage/environment";
-import { Copyable, DialogButton, DialogForm, flags, SelectField, TextField, useCan, useForm } from "../manage/form";
+import {
+  CheckField,
+  Copyable,
+  DialogButton,
+  DialogForm,
+  flags,
+  SelectField,
+  TextField,
+  useCan,
+  useForm,
+} from "../manage/form";
 import { actionColumn, List, Search, searchFilter, Until } from "../manage/list";
 import { useOverview } from "../overview";
 import type { ACLPolicyView, ACLTokenView, InvitationView, NewACLToken, NewInvitation } from "../types";
@@ -155,17 +165,21 @@ const revokeInvitation = actionColumn<InvitationView>("116px", (i) => (
 /** The built-in policies that can be limited to one namespace. */
 const scopable = ["ci", "developer", "deployer", "viewer"];
 
-/** The built-in policies whose jobs can run as root on a server. */
-const unconfined = ["developer", "deployer"];
+/** The built-in policy that extends another to jobs with access to the nodes. Alone, it runs no job. */
+const hostAccess = "host-access";
+
+const policyFlags = (policies: string[]) => policies.map((policy) => flags({ policy })).join("");
 
 /** The fields that a token and an invited user share. */
 function useGrant(placeholder: string, initialPolicy: string) {
-  const { values: v, bind } = useForm({ name: "", policy: initialPolicy, namespace: "", days: "30" });
+  const { values: v, bind } = useForm({ name: "", policy: initialPolicy, namespace: "", days: "30", host: false });
   const { data: policies = [] } = useQuery<ACLPolicyView[]>("v1/acl/policies?stale");
   const namespaces = useOverview().data?.Namespaces ?? [];
   const scoped = scopable.includes(v.policy);
   const recommended = policies.find((p) => p.Name === "ci" && p.BuiltIn)?.Name; // a user's policy may have that name
-  const names = new Set([v.policy, "management", ...policies.map((p) => p.Name)]);
+  const addOn = policies.find((p) => p.Name === hostAccess && p.BuiltIn);
+  const extensible = addOn !== undefined && !["management", "monitor", "operator", "viewer"].includes(v.policy);
+  const names = new Set([v.policy, "management", ...policies.filter((p) => p !== addOn).map((p) => p.Name)]);
   const fields = (expiry: string) => (
     <>
       <TextField label="Name" placeholder={placeholder} hint="The audit log shows this name." {...bind("name")} />
@@ -189,21 +203,25 @@ function useGrant(placeholder: string, initialPolicy: string) {
           {...bind("days")}
         />
       </div>
-      {unconfined.includes(v.policy) && (
-        <p class="loss">
-          Unless you limit it to a restricted namespace, {v.policy} is as powerful as management.
-        </p>
+      {extensible && (
+        <CheckField
+          label="Host access"
+          hint="Also allows native processes and the nodes' network and paths, and so root on the nodes."
+          {...bind("host")}
+        />
       )}
     </>
   );
-  const policy = scoped && v.namespace ? `${v.policy}@${v.namespace}` : v.policy;
-  return { fields, name: v.name.trim(), policy, hours: +v.days * 24 };
+  const scope = scoped && v.namespace ? `@${v.namespace}` : "";
+  const policy = v.policy + scope;
+  const granted = extensible && v.host ? [policy, hostAccess + scope] : [policy];
+  return { fields, name: v.name.trim(), policy, granted, hours: +v.days * 24 };
 }
 
 function CreateToken() {
-  const { fields, name, policy, hours } = useGrant("pipeline", "ci");
+  const { fields, name, policy, granted, hours } = useGrant("pipeline", "ci");
   const run = async () => {
-    const rights = policy === "management" ? { Type: "management" } : { Policies: [policy] };
+    const rights = policy === "management" ? { Type: "management" } : { Policies: granted };
     const t = await write<NewACLToken>("v1/acl/token", { Name: name, ...rights, ExpirationTTL: hours * 3600e9 });
     return (
       <>
@@ -214,7 +232,8 @@ function CreateToken() {
       </>
     );
   };
-  const command = `drover acl token create${flags({ name, policy, ttl: hours > 0 && `${hours}h` })}`;
+  const ttl = hours > 0 && `${hours}h`;
+  const command = `drover acl token create${flags({ name })}${policyFlags(granted)}${flags({ ttl })}`;
   return (
     <DialogForm submit="Create token" ready={name !== ""} command={command} run={run}>
       {fields("Expires after")}
@@ -223,9 +242,9 @@ function CreateToken() {
 }
 
 function InviteUser() {
-  const { fields, name, policy, hours } = useGrant("alice", "developer");
+  const { fields, name, granted, hours } = useGrant("alice", "developer");
   const run = async () => {
-    const invitation = { Role: "user", User: name, Policies: [policy], TokenTTL: hours * 3600e9 || -1 };
+    const invitation = { Role: "user", User: name, Policies: granted, TokenTTL: hours * 3600e9 || -1 };
     const i = await write<NewInvitation>("v1/invitations", invitation);
     const addresses = clientAddresses([`https://${i.Web}`]).map((a) => a.replace(/^https:\/\/|:4646$/g, ""));
     const base = remoteBase?.href ?? `${i.BrowserURL ?? `https://${i.Web}`}/`;
@@ -238,7 +257,8 @@ function InviteUser() {
       </>
     );
   };
-  const command = `drover invite${flags({ user: name, policy, "token-ttl": hours !== 720 && `${hours}h` })}`;
+  const ttl = hours !== 720 && `${hours}h`;
+  const command = `drover invite${flags({ user: name })}${policyFlags(granted)}${flags({ "token-ttl": ttl })}`;
   return (
     <DialogForm submit="Invite" ready={name !== ""} command={command} run={run}>
       {fields("Expires if unused for")}

@@ -49,8 +49,8 @@ func newTokenCreate(a *cli.App) *cobra.Command {
 are the values for DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. With --json and -t,
 they are the fields SecretID, Address and CACert. The secret is shown only once.
 
-For a pipeline, use the policy ci, or ci@NAMESPACE for one namespace. It deploys
-containers, and cannot become root on the nodes.
+For a pipeline, use the policy ci, or ci@NAMESPACE for one namespace. Jobs that have
+access to the nodes, such as native processes, also need the policy host-access.
 
 With --region '*', the command creates a token in every region, and prints one value for
 DROVER_CREDENTIALS that replaces those variables. It is the field Credentials.`,

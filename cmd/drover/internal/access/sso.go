@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/sso"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
@@ -45,7 +45,7 @@ Pull requests match only a rule that names their event_name or pipeline_source.`
 			return err
 		}
 
-		_, err := fmt.Fprintf(a.Out, "New logins at %s with %s get %s.\n", issuer, ruleFlags(r),
+		_, err := fmt.Fprintf(a.Out, "New logins at %s with %s get %s.\n", issuer, sso.RuleFlags(r),
 			cli.Join(r.Policies))
 		return err
 	})
@@ -65,7 +65,7 @@ meet another rule.`,
 			return err
 		}
 
-		removed := "the rule " + ruleFlags(r)
+		removed := "the rule " + sso.RuleFlags(r)
 		if len(r.Policies) > 0 {
 			removed = cli.Join(r.Policies) + " from " + removed
 		}
@@ -135,21 +135,6 @@ func parseRule(groups, emails, claims []string) (state.SSORule, error) {
 	return rule, nil
 }
 
-// ruleFlags returns the conditions of a rule as `sso deny` takes them.
-func ruleFlags(r state.SSORule) string {
-	var flags []string
-	if r.Group != "" {
-		flags = append(flags, "--group", r.Group)
-	}
-	if r.Email != "" {
-		flags = append(flags, "--email", r.Email)
-	}
-	for _, name := range slices.Sorted(maps.Keys(r.Claims)) {
-		flags = append(flags, "--claim", name+"="+r.Claims[name])
-	}
-	return strings.Join(cli.Names(flags, cli.ShellQuote), " ")
-}
-
 func newSSOList(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Name"}
 	r := &cli.Query{App: a}
@@ -194,7 +179,7 @@ func writeIssuers(w io.Writer, issuers []api.SSOIssuerView) error {
 		}
 
 		for _, r := range i.Rules {
-			text += fmt.Sprintf("  Rule: %s --policy %s\n", ruleFlags(r), strings.Join(r.Policies, " --policy "))
+			text += fmt.Sprintf("  Rule: %s --policy %s\n", sso.RuleFlags(r), strings.Join(r.Policies, " --policy "))
 		}
 		if len(i.Rules) == 0 {
 			text += "  No rules, so all logins are refused. Add one with `drover sso allow`.\n"

@@ -20,6 +20,7 @@ const maxCredentialFile = 64 << 10
 
 // followOptions holds the flags of `stack follow`.
 type followOptions struct {
+	policies                                []string
 	req                                     api.StackFollowRequest
 	output                                  cli.Output
 	insecure, passwordStdin                 bool
@@ -62,7 +63,7 @@ replace the stored flags for apply, and -- alone removes them.`,
 	fs := cmd.Flags()
 	fs.StringVar(&o.req.Branch, "branch", "", "`branch` to follow (default \"main\")")
 	fs.StringVar(&o.req.Path, "path", "", "`directory` of the repository to apply (default: its root)")
-	fs.StringVar(&o.req.Policy, "policy", "", "ACL `policy` with which commits are applied")
+	fs.StringSliceVar(&o.policies, "policy", nil, "ACL `policy` with which commits are applied (repeatable)")
 	fs.BoolVar(&o.insecure, "insecure", false, "allow git:// and http://, which are not encrypted")
 	fs.StringVarP(&o.username, "username", "u", "", "user `name` for HTTPS (default \"git\")")
 	fs.BoolVar(&o.passwordStdin, "password-stdin", false, "read the password or token for HTTPS from standard input")
@@ -143,7 +144,8 @@ func (o *followOptions) run(ctx context.Context, a *cli.App, name string) error 
 	if err != nil {
 		return err
 	}
-	namespace := cmp.Or(a.Namespace, api.PolicyScope(o.req.Policy))
+	o.req.Policy = strings.Join(o.policies, ",")
+	namespace := cmp.Or(a.Namespace, cmp.Or(cli.Names(o.policies, api.PolicyScope)...))
 	if namespace == "" {
 		namespace = followedElsewhere(ctx, a, c, name, o.req.URL == "")
 	}

@@ -1,4 +1,4 @@
-package apiserver
+package hostaccess
 
 import (
 	"fmt"
@@ -11,9 +11,9 @@ import (
 
 var tagVariable = regexp.MustCompile(`\$\{[^{}]*\}`)
 
-// tagPrivileges lists the tags of a group that could make the ingress send requests with the node's network access,
+// tagUses lists the tags of a group that could make the ingress send requests with the node's network access,
 // and return the responses. In a restricted namespace, the ingress prevents that itself.
-func tagPrivileges(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) (uses []string) {
+func tagUses(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) (uses []string) {
 	if snap.ConfinesDownloads(job.Namespace) {
 		return nil
 	}

@@ -1,0 +1,106 @@
+package apiserver
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth"
+	"github.com/drover-io/drover/state"
+)
+
+func (h *testCluster) policies(names ...string) (policies []*state.ACLPolicy) {
+	for _, name := range names {
+		policies = append(policies, auth.Policy(h.current(), name))
+	}
+	return policies
+}
+
+func TestRefusalNamesTheCommandThatGrantsHostAccess(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		for policy, grant := range map[string]string{
+			"developer": "host-access", "deployer": "host-access", "ci": "host-access",
+			"deployer@default": "host-access@default",
+		} {
+			id := strings.ReplaceAll(policy, "@", "-") + "-token"
+			token := &state.ACLToken{AccessorID: id, SecretHash: HashSecret(id), Type: state.TokenClient,
+				Policies: []string{policy}}
+			h.must(state.PutACLToken{Token: token})
+
+			refusal, _ := errors.AsType[*api.Error](h.submit(id, testJob("web", 1)))
+			if want := "`drover acl token update " + id + " --policy " + grant + "`"; refusal == nil ||
+				!strings.HasSuffix(refusal.Next, want) {
+				t.Errorf("%s: got %+v, want %s", policy, refusal, want)
+			}
+
+			granted := *token
+			granted.Policies = []string{policy, grant}
+			h.must(state.PutACLToken{Token: &granted})
+			wantAllowed(t, policy+" and "+grant, h.submit(id, testJob("web", 1)), true)
+		}
+	})
+}
+
+func TestPrivilegedTasksNeedHostAccess(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		container, process := h.placeJob(inContainer(testJob("web", 1)), "c1"), h.place("chore", "c1")
+		const routes = "alloc.exec alloc.fs.cat alloc.fs.pack alloc.fs.unpack alloc.port-forward"
+		for route := range strings.FieldsSeq(routes) {
+			access := func(a *state.Alloc, policies ...string) error {
+				return h.callWith(route+" "+a.ID, h.policies(policies...)...).checkAccess(h.current())
+			}
+			wantAllowed(t, route+" of a container", access(container, "developer"), true)
+			wantAllowed(t, route+" of a process", access(process, "developer"), false)
+			wantAllowed(t, route+" with host access", access(process, "developer", "host-access"), true)
+		}
+	})
+}
+
+func TestDispatchCannotRaiseThePriority(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		h.must(state.RegisterJob{Job: inContainer(testJob("web", 1))})
+		for priority, want := range map[int]bool{0: true, 50: true, 51: false} {
+			cmd := state.DispatchJob{Namespace: "default", JobID: "web", RunID: "web/1", Priority: priority}
+			wantAllowed(t, "dispatch", h.callWith("job.dispatch web", h.policies("developer")...).admit(cmd), want)
+		}
+	})
+}
+
+func TestInputsOfPrivilegedJobsNeedHostAccess(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		h.volumeNode()
+		req := api.VolumeCreateRequest{Name: "scripts", NodeID: "n1"}
+		h.check(errOf(h.as("s1", "management").CreateVolume(t.Context(), req, api.WriteOptions{})))
+
+		job := jobWithVolume("default", "scripts", false)
+		job.TaskGroups[0].Tasks[0].Templates = []state.Template{{
+			EmbeddedTmpl: `{{ nomadVar "app/script" }}`, DestPath: "local/script", ChangeMode: state.ChangeNoop,
+		}}
+		h.must(state.RegisterJob{Job: job})
+
+		for names, want := range map[string]bool{"developer": false, "developer host-access": true} {
+			c := h.callWith("volume.delete scripts", h.policies(strings.Fields(names)...)...)
+			wantAllowed(t, names+" writes its variable", c.checkAccessTo("default", "app/script", "write"), want)
+			wantAllowed(t, names+" writes another", c.checkAccessTo("default", "web/db", "write"), true)
+
+			e, err := c.writableVolume(h.current())
+			wantAllowed(t, names+" changes its volume", err, want)
+			wantAllowed(t, names+" exports its volume", c.checkDataAccess(e, false), want)
+		}
+	})
+}
+
+func TestStoredHostAccessPolicyIsNotReplacedByTheBuiltInOne(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: auth.PolicyHostAccess, Node: state.AccessRead}})
+		h.token(auth.PolicyHostAccess)
+
+		c := h.callWith("acl.policy.delete " + auth.PolicyHostAccess)
+		if err := c.checkPolicyDeletion(h.current()); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("while a token has it: got %v", err)
+		}
+		h.must(state.DeleteACLToken{AccessorID: auth.PolicyHostAccess})
+		h.check(c.checkPolicyDeletion(h.current()))
+	})
+}
