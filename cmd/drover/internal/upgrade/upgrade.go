@@ -121,6 +121,9 @@ func run(ctx context.Context, a *cli.App, c *api.Client, o options) error {
 	if err := writePlan(a.Out, r, plan, healthWarnings(ctx, c)); err != nil {
 		return err
 	}
+	if err := writeHostAccess(ctx, a.Out, c); err != nil {
+		return err
+	}
 	if len(plan.Errors) > 0 {
 		return errors.New("the upgrade cannot start:" + bullets(plan.Errors))
 	}
