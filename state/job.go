@@ -141,7 +141,7 @@ type Job struct {
 	DeclaredCounts map[string]int `json:",omitempty"`
 	// Paused keeps releases from starting a GroupSchedule's job that a user has stopped. From level 8 on.
 	Paused bool `json:",omitempty"`
-	// ClosesRoutedPorts enables ClosedPorts. Set by the cluster. From level 8 on.
+	// ClosesRoutedPorts enables NetTable.ClosedPorts. Set by the cluster. From level 8 on.
 	ClosesRoutedPorts bool `json:",omitempty"`
 	// NetworksClosed makes the networks of a Compose project block traffic. Set by the cluster for a new project and by
 	// CloseNetworks, and kept by its later versions and runs. From level 8 on.

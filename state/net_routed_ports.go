@@ -25,10 +25,27 @@ func (g *TaskGroup) hasDynamicService() bool {
 	return len(g.network().DynamicPorts) > 0 && len(g.AllServices()) > 0
 }
 
-// ClosedPorts returns the ports of an allocation of this job version that accept only the cluster. It reads the job,
-// and not the routes in effect, so that the ports are also closed while the allocation starts and stops. n is the
-// allocation's node, and config may be nil.
-func (j *Job) ClosedPorts(a *Alloc, n *Node, config *IngressConfig) (closed []AllocPort) {
+// ClosedPorts returns the ports of an allocation that accept only the cluster, given its job version and its node. It
+// reads the job, and not the routes in effect, so that the ports are also closed while the allocation starts and stops.
+// t may be nil.
+func (t *NetTable) ClosedPorts(j *Job, a *Alloc, n *Node) []AllocPort {
+	var routing portRouting
+	if t != nil {
+		routing.config = t.Ingress
+	}
+	if t != nil && t.Isolation != nil && t.Isolation.ClosedPorts != nil {
+		routing.named = t.Isolation.ClosedPorts.Named[a.Namespace]
+	}
+	return routing.closedPorts(j, a, n)
+}
+
+// portRouting holds what decides, besides a job, whether its services are routed.
+type portRouting struct {
+	config *IngressConfig
+	named  []string // see NetClosedPorts.Named
+}
+
+func (r portRouting) closedPorts(j *Job, a *Alloc, n *Node) (closed []AllocPort) {
 	if j == nil || !j.ClosesRoutedPorts {
 		return nil
 	}
@@ -39,7 +56,7 @@ func (j *Job) ClosedPorts(a *Alloc, n *Node, config *IngressConfig) (closed []Al
 
 	var targets []string
 	for _, def := range g.AllServices() {
-		targets = append(targets, def.routeTargets(j.ServiceVariables(g, def.TaskName, a, n), config)...)
+		targets = append(targets, r.routeTargets(&def, j.ServiceVariables(g, def.TaskName, a, n))...)
 	}
 
 	for _, p := range a.Ports {
@@ -53,7 +70,8 @@ func (j *Job) ClosedPorts(a *Alloc, n *Node, config *IngressConfig) (closed []Al
 
 // routeTargets returns the ports that the routes of a service may reach, as labels or numbers. "" stands for a port
 // that the image determines. The result is empty if the service has no route.
-func (s *Service) routeTargets(lookup func(string) (string, bool), config *IngressConfig) (targets []string) {
+func (r portRouting) routeTargets(s *Service, lookup func(string) (string, bool)) (targets []string) {
+	isNamed := func(name string) bool { return slices.Contains(r.named, stabletext.ToLower(name)) }
 	if s.Ingress != nil {
 		targets = append(targets, s.PortLabel)
 	}
@@ -67,10 +85,12 @@ func (s *Service) routeTargets(lookup func(string) (string, bool), config *Ingre
 			targets = append(targets, s.PortLabel)
 		}
 
-		for _, set := range config.Split(tags) {
-			if readTags(s.Name, set.Tags) == nil {
+		for _, set := range r.config.Split(tags) {
+			names := append(sortedKeys(parseTags(s.Name, set.Tags).services), s.Name, interpolate(s.Name, lookup))
+			if readTags(s.Name, set.Tags) == nil && !slices.ContainsFunc(names, isNamed) {
 				continue
 			}
+
 			named := taggedPorts(set.Tags)
 			if s.PortLabel != "" || len(named) == 0 {
 				named = append(named, s.PortLabel)
@@ -113,6 +133,9 @@ func (a *Alloc) leadsTo(p AllocPort, target string) bool {
 type NetClosedPorts struct {
 	// Addresses has the addresses of each node besides NetNode.HostIP, by node number.
 	Addresses map[int][]netip.Addr `json:",omitempty"`
+	// Named has, by namespace, the sorted names in lower case that routers give as their service. Such a service is
+	// routed without a tag of its own.
+	Named map[string][]string `json:",omitempty"`
 	// Pods lists the closed ports of the pods that have a network policy or closed networks. The pods of other nodes
 	// connect to them through the pod network, because they would otherwise pass for their node.
 	Pods []IsolatedPod `json:",omitempty"`
@@ -124,8 +147,13 @@ func (s *Snapshot) netClosedPorts() (c *NetClosedPorts) {
 		if !s.mayClosePorts(j) {
 			continue
 		}
-		c = cmp.Or(c, &NetClosedPorts{})
-		c.Pods = append(c.Pods, s.closedPods(j)...)
+		if c == nil {
+			c = &NetClosedPorts{Named: map[string][]string{}}
+		}
+		if _, known := c.Named[j.Namespace]; !known {
+			c.Named[j.Namespace] = s.namedByRouters(j.Namespace)
+		}
+		c.Pods = append(c.Pods, s.closedPods(j, portRouting{s.IngressConfig(), c.Named[j.Namespace]})...)
 	}
 	if c == nil {
 		return nil
@@ -141,6 +169,26 @@ func (s *Snapshot) netClosedPorts() (c *NetClosedPorts) {
 	return c
 }
 
+// namedByRouters returns a value of NetClosedPorts.Named.
+func (s *Snapshot) namedByRouters(namespace string) (names []string) {
+	for j := range s.JobsByPrefix(namespace, "") {
+		if !j.InService() {
+			continue
+		}
+		j.eachService(func(g *TaskGroup, def *Service) {
+			for _, tag := range slices.Concat(def.Tags, def.CanaryTags) {
+				key, value, _ := strings.Cut(tag, "=")
+				key = stabletext.ToLower(strings.TrimSpace(key))
+				if strings.HasSuffix(key, ".service") && strings.Contains(key, ".routers.") {
+					name, _, _ := strings.Cut(j.interpolateTags(g, def, []string{value})[0], "@")
+					names = append(names, stabletext.ToLower(strings.TrimSpace(name)))
+				}
+			}
+		})
+	}
+	return sortedSet(names)
+}
+
 // mayClosePorts reports whether a job closes ports, or did so in the version that its deployment replaces.
 func (s *Snapshot) mayClosePorts(j *Job) bool {
 	if j.ClosesRoutedPorts || j.Rollout == nil || j.Rollout.Status == RolloutSuccessful {
@@ -150,7 +198,7 @@ func (s *Snapshot) mayClosePorts(j *Job) bool {
 }
 
 // closedPods returns a job's part of NetClosedPorts.Pods.
-func (s *Snapshot) closedPods(j *Job) (pods []IsolatedPod) {
+func (s *Snapshot) closedPods(j *Job, routing portRouting) (pods []IsolatedPod) {
 	hasPolicy := func(g TaskGroup) bool { return g.Callers(j.Namespace) != nil }
 	versionHasPolicy := func(v *Job) bool { return slices.ContainsFunc(v.TaskGroups, hasPolicy) }
 	if !j.NetworksClosed && !slices.ContainsFunc(s.JobVersions(j.Namespace, j.ID), versionHasPolicy) {
@@ -163,7 +211,7 @@ func (s *Snapshot) closedPods(j *Job) (pods []IsolatedPod) {
 			continue
 		}
 
-		closed := Alloc{Ports: s.JobVersion(j.Namespace, j.ID, a.JobVersion).ClosedPorts(a, n, s.IngressConfig())}
+		closed := Alloc{Ports: routing.closedPorts(s.JobVersion(j.Namespace, j.ID, a.JobVersion), a, n)}
 		if all, udp := publishedPorts(n, &closed); len(all) > 0 {
 			pods = append(pods, IsolatedPod{NetPod: NetPod{n.Number, int(a.Slot)}, Ports: all, UDPPorts: udp})
 		}
