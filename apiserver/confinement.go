@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/git/stacksource"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/auth/hostaccess"
 	"github.com/drover-io/drover/state"
 )
@@ -138,7 +139,7 @@ func (c *call) checkVariableReaders(namespace, path string) error {
 func fillsPrivilegedSource(snap *state.Snapshot, namespace, path string) bool {
 	for src := range snap.StackSources(namespace) {
 		if path == stacksource.EnvPath(src.Name) {
-			rights := sourceRights(snap, src.Settings.Policy)
+			rights := auth.SourceRights(snap, src.Settings.Policy)
 			return rights != nil && rights.Somewhere(api.CapHostAccess)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/apply/git/gitfetch"
 	"github.com/drover-io/drover/apply/git/stacksource"
+	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -187,7 +188,7 @@ func checkDelegation(snap *state.Snapshot, policy, namespace string) error {
 	if err := checkPoliciesExist(snap, names); err != nil {
 		return err
 	}
-	if !sourceRights(snap, policy).Allows(api.CapSubmitJob, namespace) {
+	if !auth.SourceRights(snap, policy).Allows(api.CapSubmitJob, namespace) {
 		return api.NewError(api.CodeInvalid, "choose another --policy or --namespace",
 			"policy %s cannot submit jobs in namespace %.200s", policy, namespace)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 
 	"github.com/hashicorp/go-hclog"
@@ -77,25 +76,12 @@ func (s *Server) serveSource(ctx context.Context, l net.Listener, access *stacks
 // sourceGrant returns the permissions of a run: those that its policy has now, even in an open cluster.
 func sourceGrant(snap *state.Snapshot, access *stacksource.Access) grant {
 	if src := access.Source(snap); src != nil {
-		if rights := sourceRights(snap, src.Settings.Policy); rights != nil {
+		if rights := auth.SourceRights(snap, src.Settings.Policy); rights != nil {
 			name := access.Actor() + " with " + src.Settings.Policy + " (set by `drover stack follow --policy`)"
 			return grant{Rights: rights, run: name}
 		}
 	}
 	return grant{Rights: &auth.Rights{}, invalidToken: true}
-}
-
-// sourceRights returns the rights of the policies in a source's settings, or nil if one of them does not exist.
-func sourceRights(snap *state.Snapshot, names string) *auth.Rights {
-	var policies []*state.ACLPolicy
-	for name := range strings.SplitSeq(names, ",") {
-		p := auth.Policy(snap, name)
-		if p == nil {
-			return nil
-		}
-		policies = append(policies, p)
-	}
-	return auth.RightsOf(policies...)
 }
 
 // sourceApply returns the run that sends a command, or nil if the caller is not a run.

@@ -88,6 +88,20 @@ func Policy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	return snap.ACLPolicy(name)
 }
 
+// SourceRights returns the rights of a Git source, whose policies are separated by commas. It returns nil if one of
+// them does not exist.
+func SourceRights(snap *state.Snapshot, names string) *Rights {
+	var policies []*state.ACLPolicy
+	for name := range strings.SplitSeq(names, ",") {
+		p := Policy(snap, name)
+		if p == nil {
+			return nil
+		}
+		policies = append(policies, p)
+	}
+	return RightsOf(policies...)
+}
+
 // builtIn returns the built-in policy with the given name, or nil.
 func builtIn(name string) *state.ACLPolicy {
 	for _, p := range BuiltInPolicies() {

@@ -158,9 +158,9 @@ namespace "bank" {
 	out, err := s.server.Drover(t.Context(), "--namespace", "bank", "--token", token, "alloc", "exec", "canary-raw",
 		"/bin/true")
 	if err == nil {
-		t.Error("a token without alloc-node-exec has run a command on the node")
+		t.Error("a token without host-access has run a command on the node")
 	}
-	wantOutput(t, out, "alloc-node-exec")
+	wantOutput(t, out, "host-access")
 	s.victim(t, 0, "job", "stop", "--purge", "canary-raw")
 }
 

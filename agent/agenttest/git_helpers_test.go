@@ -252,6 +252,9 @@ type gitCluster struct {
 	git *mockGit
 }
 
+// gitPolicy covers the fake driver, which counts as a native process.
+const gitPolicy = "developer,host-access"
+
 // withFollowedStack runs a test once the version "one" is deployed.
 func withFollowedStack(t *testing.T, servers int, f func(t *testing.T, c *gitCluster)) {
 	t.Helper()
@@ -265,7 +268,7 @@ func withFollowedStack(t *testing.T, servers int, f func(t *testing.T, c *gitClu
 
 		first := c.git.push(shopFile("one"))
 		c.follow("shop", api.StackFollowRequest{
-			URL: shopRepository, Policy: "developer", StatusToken: new("status-token"),
+			URL: shopRepository, Policy: gitPolicy, StatusToken: new("status-token"),
 		})
 		c.awaitResult(first, "deployed")
 		c.awaitStatuses(first, "pending success")

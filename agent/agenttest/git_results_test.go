@@ -20,7 +20,7 @@ func TestGitPlanWaitsForResume(t *testing.T) {
 		c.git.setResult(&gitapply.Result{Outcome: gitapply.Planned, Output: "the plan"})
 		two := c.git.push(shopFile("two"))
 		c.follow("shop", api.StackFollowRequest{
-			URL: shopRepository, Policy: "developer", StatusToken: new("status-token"),
+			URL: shopRepository, Policy: gitPolicy, StatusToken: new("status-token"),
 		})
 
 		c.awaitResult(two, "waiting")
@@ -54,7 +54,7 @@ func TestGitRevertWithDataPauses(t *testing.T) {
 
 		c.git.setResult(&gitapply.Result{Outcome: gitapply.Rejected, Error: "refused"})
 		first := c.git.push(shopFile("one"))
-		c.follow("shop", api.StackFollowRequest{URL: shopRepository, Policy: "developer"})
+		c.follow("shop", api.StackFollowRequest{URL: shopRepository, Policy: gitPolicy})
 		c.awaitResult(first, "rejected")
 
 		l.mustRevertData("db")

@@ -271,7 +271,7 @@ func TestGitRunHasOnlyItsPolicy(t *testing.T) {
 
 		t.Log("the policy is looked up for each run")
 		policy := &state.ACLPolicy{Name: "team", Namespaces: []state.NamespaceRule{
-			{Name: "default", Capabilities: []string{"read-job", "submit-job"}},
+			{Name: "default", Capabilities: []string{"read-job", "submit-job", "host-access"}},
 		}}
 		c.must(c.client().PutACLPolicy(ctx, policy, w))
 		c.follow("shop", api.StackFollowRequest{Policy: "team"})
@@ -370,7 +370,7 @@ func TestGitRefusedStatusIsAWarning(t *testing.T) {
 func TestGitHangingRepositoriesDoNotStarveOthers(t *testing.T) {
 	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
 		for i := range 12 {
-			c.follow(fmt.Sprint("hanging-", i), api.StackFollowRequest{URL: shopRepository + "2", Policy: "developer"})
+			c.follow(fmt.Sprint("hanging-", i), api.StackFollowRequest{URL: shopRepository + "2", Policy: gitPolicy})
 		}
 		time.Sleep(2 * time.Second) // until all are polled
 
@@ -397,7 +397,7 @@ func TestGitSyncWaitsForALaterRun(t *testing.T) {
 func TestGitRunsOneApplyAtATime(t *testing.T) {
 	withFollowedStack(t, 1, func(t *testing.T, c *gitCluster) {
 		_, _, release := c.hold(true, shopFile("two"))
-		c.follow("second", api.StackFollowRequest{URL: shopRepository, Policy: "developer"})
+		c.follow("second", api.StackFollowRequest{URL: shopRepository, Policy: gitPolicy})
 		time.Sleep(10 * time.Second)
 		c.expect("two", 1, 2)
 		release()
@@ -450,7 +450,7 @@ func TestGitPassiveClusterDoesNothing(t *testing.T) {
 	inSecureBubble(t, func(t *testing.T, secure *secureCluster) {
 		ctx, w, c := t.Context(), api.WriteOptions{}, &gitCluster{secure.Cluster, git}
 		first := git.push(shopFile("one"))
-		c.follow("shop", api.StackFollowRequest{URL: shopRepository, Policy: "developer@default"})
+		c.follow("shop", api.StackFollowRequest{URL: shopRepository, Policy: "ci@default,host-access"})
 		c.awaitResult(first, "deployed")
 
 		restored := c.Add(false)

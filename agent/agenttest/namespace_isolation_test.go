@@ -319,8 +319,7 @@ func TestExecOnNodeNeedsCapability(t *testing.T) {
 			for _, task := range []string{"t", "isolated", "raw", ""} {
 				_, err := cl.Exec(t.Context(), api.ExecRequest{AllocID: id, Task: task, Command: []string{"true"}},
 					api.ExecIO{})
-				if want := capabilities == nil && (task == "raw" || task == ""); errors.Is(err,
-					api.ErrForbidden) != want {
+				if errors.Is(err, api.ErrForbidden) != (capabilities == nil) {
 					t.Errorf("exec into %q with %v: %v", task, capabilities, err)
 				}
 				err = cl.UnpackFiles(t.Context(), api.FileRequest{AllocID: id, Task: task}, bytes.NewReader(nil))

@@ -80,7 +80,8 @@ func setUpTerminalTest(c *secureCluster) (allocs []api.AllocListItem, token func
 		c.t.Fatal(err)
 	}
 	return allocs, func(policy string) *api.NewACLToken {
-		got, err := root.CreateACLToken(ctx, &api.ACLTokenRequest{Name: policy, Policies: []string{policy}})
+		policies := []string{policy, "host-access"} // for the fake driver
+		got, err := root.CreateACLToken(ctx, &api.ACLTokenRequest{Name: policy, Policies: policies})
 		if err != nil {
 			c.t.Fatal(err)
 		}

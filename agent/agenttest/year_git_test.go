@@ -34,7 +34,7 @@ func (y *simulatedYear) followStack() {
 	y.c.pushImage(movingTag, "0")
 	y.stack.git.push(yearShopFile(0))
 
-	req := &api.StackFollowRequest{URL: shopRepository, Policy: "developer", StatusToken: new("status-token")}
+	req := &api.StackFollowRequest{URL: shopRepository, Policy: gitPolicy, StatusToken: new("status-token")}
 	y.must(y.leader().Root().FollowStack(y.t.Context(), "shop", req, api.WriteOptions{}))
 	y.c.WaitRunning(y.leader(), "shop", 1, time.Minute)
 

@@ -79,7 +79,8 @@ func TestCIPolicy(t *testing.T) {
 			"volumes = /:/host":             {2: `volumes = ["/:/host"]`},
 			"an artifact":                   {1: `artifact { source = "https://example.com/a" }`},
 			`network mode "host"`:           {`network { mode = "host" }`},
-			"static port 443":               {"network {\nport \"p\" { static = 443 }\n}"},
+			"static port 22":                {"network {\nport \"p\" { static = 22 }\n}"},
+			"the ingress uses":              {"network {\nport \"p\" { static = 443 }\n}"},
 			"static port 8500":              {"network {\nport \"p\" { static = 8500 }\n}"},
 			`address in service "a"`:        {tagged("a", auth+"http://auth.service.consul:9091")},
 			`address in service "b"`:        {tagged("b", strings.Replace(auth, "auth", "${NOMAD_META_x}", 1)+"http://a")},
@@ -105,12 +106,12 @@ func TestCIPolicy(t *testing.T) {
 		}
 		must(run + harmless)
 		h.refuses("privileged = true", "job revert --detach admin 0"+ci)
-		must("job revert --detach admin 0 " + h.secretFor("--policy=ci", "--policy=deployer"))
+		must("job revert --detach admin 0 " + h.secretFor("--policy=ci", "--policy=host-access"))
 
 		attach := func(rules string) {
 			must("acl policy apply --namespace default --job bot bot " + h.file("policy.hcl", rules))
 		}
-		for _, rules := range []string{`namespace "default" { capabilities = ["submit-job"] }`,
+		for _, rules := range []string{`namespace "default" { capabilities = ["host-access"] }`,
 			`namespace "*" { capabilities = ["alloc-exec"] }`, `operator { policy = "write" }`} {
 			attach(rules)
 			h.refuses(`policy "bot"`, run+h.containerFile("bot", "", "", "")+ci)

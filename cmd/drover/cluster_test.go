@@ -114,10 +114,12 @@ func startStoryCluster(t *testing.T, membership *agent.Membership, edit []func(*
 	return h
 }
 
-// asDeveloper makes commands use a token with the policy developer. The API client keeps the management token.
+// asDeveloper makes commands use a token with the policy developer, and with host access for the fake driver. The API
+// client keeps the management token.
 func (h *storyCluster) asDeveloper() *storyCluster {
 	h.t.Helper()
-	t, err := h.api.CreateACLToken(h.t.Context(), &api.ACLTokenRequest{Name: "devin", Policies: []string{"developer"}})
+	req := &api.ACLTokenRequest{Name: "devin", Policies: []string{"developer", "host-access"}}
+	t, err := h.api.CreateACLToken(h.t.Context(), req)
 	if err != nil {
 		h.t.Fatal(err)
 	}

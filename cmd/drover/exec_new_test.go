@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/api"
@@ -14,12 +15,13 @@ func TestExecNew(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready()
 
-		token := func(capability string) string {
-			const rules = `namespace "default" { capabilities = ["read-job", %q] }`
-			h.must("acl", "policy", "apply", capability, h.file("policy.hcl", fmt.Sprintf(rules, capability)))
-			return h.secretFor("--policy=" + capability)
+		token := func(capabilities ...string) string {
+			name, list := strings.Join(capabilities, "-"), `"`+strings.Join(capabilities, `", "`)+`"`
+			const rules = `namespace "default" { capabilities = ["read-job", %s] }`
+			h.must("acl", "policy", "apply", name, h.file("policy.hcl", fmt.Sprintf(rules, list)))
+			return h.secretFor("--policy=" + name)
 		}
-		exec := "exec --new " + token("alloc-exec")
+		exec := "exec --new " + token("alloc-exec", "alloc-node-exec") // the fake driver counts as a native process
 
 		h.must("job", "run", "--detach", h.webJobFile(`task "u" { driver = "fake" }`,
 			"config {\nrun_for = \"1ms\"\nexit_code = 1\n}"))
@@ -39,15 +41,16 @@ func TestExecNew(t *testing.T) {
 		}
 		h.wantJobs("default/web:0")
 
+		exec = "exec --new " + token("alloc-exec")
 		const raw = "task \"u\" {\ndriver = \"raw_exec\"\nconfig { command = \"x\" }\n}"
 		h.must("job", "run", "--detach", h.webJobFile(raw, ""))
-		h.refuses("requires alloc-node-exec", exec+" --task u web env")
+		h.refuses("without host-access", exec+" --task u web env")
 
 		h.must("job", "run", "--detach", h.containerFile("root", "", "", "privileged = true"))
 		h.must("job", "scale", "--detach", "root", "0")
-		h.refuses("the job is privileged", exec+" root env")
+		h.refuses("privileged = true", exec+" root env")
 		h.must("job", "scale", "--detach", "root", "1")
 		h.must("job", "stop", "--detach", "root")
-		h.refuses("the job is privileged", exec+" root env")
+		h.refuses("privileged = true", exec+" root env")
 	})
 }

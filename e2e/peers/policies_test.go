@@ -207,10 +207,11 @@ func (a nomadAPI) allows(t *testing.T, op operation) bool {
 	return strings.Contains(text, op.shows)
 }
 
-// withRole returns a client with a new token that has a role.
-func (a nomadAPI) withRole(t *testing.T, id string) nomadAPI {
+// withRole returns a client with a new token that has a role, and policies in JSON.
+func (a nomadAPI) withRole(t *testing.T, id, policies string) nomadAPI {
 	t.Helper()
-	token := a.must(t, "PUT /v1/acl/token", `{"Name": "`+id+`", "Type": "client", "Roles": [{"ID": "`+id+`"}]}`)
+	token := a.must(t, "PUT /v1/acl/token", `{"Name": "`+id+`", "Type": "client", "Policies": `+policies+
+		`, "Roles": [{"ID": "`+id+`"}]}`)
 	a.token = find(t, token, `"SecretID":"(.+?)"`)
 	return a
 }
@@ -285,7 +286,8 @@ func TestImportedPolicies(t *testing.T) {
 
 	outcomes := map[string]int{}
 	for id, policies := range roles {
-		onNomad, onDrover := nomad.withRole(t, id), drover.withRole(t, id)
+		// The jobs are native processes, for which only Drover requires a further policy.
+		onNomad, onDrover := nomad.withRole(t, id, `[]`), drover.withRole(t, id, `["host-access"]`)
 		for _, op := range policyOperations() {
 			before, after := onNomad.allows(t, op), onDrover.allows(t, op)
 			outcome := fmt.Sprintf("Nomad allows: %t, Drover allows: %t", before, after)

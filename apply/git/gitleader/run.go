@@ -93,7 +93,7 @@ func (w *worker) open(snap *state.Snapshot, src *state.StackSource) (gitfetch.Re
 	case s.Policy == "":
 		err = errors.New("the namespace of the delegated policy was deleted, or a restore has brought back this " +
 			"source without a policy; follow again with --policy")
-	case auth.Policy(snap, s.Policy) == nil:
+	case auth.SourceRights(snap, s.Policy) == nil:
 		err = fmt.Errorf("the delegated policy %q does not exist; create it, or follow again with --policy", s.Policy)
 	}
 
