@@ -258,6 +258,9 @@ func (c *call) resolveQuestions(questions []api.ImageQuestion) ([]api.ImageAnswe
 	hasLogins := c.s.b.State != nil && c.grant.Allows(api.CapSubmitJob, c.opts.namespace)
 	for i, q := range questions {
 		questions[i].Local = nil // it could name the task of another namespace
+		if c.grant.Allows(api.CapReadJob, c.opts.namespace) || hasLogins {
+			questions[i].Namespace = c.opts.namespace
+		}
 		if !hasLogins || len(q.Auth) > 0 || q.Login != "" {
 			continue
 		}

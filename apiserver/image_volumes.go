@@ -86,7 +86,7 @@ func (s *Server) inParallel(all []*inspection, fn func(*inspection)) {
 func (s *Server) askNodes(ctx context.Context, snap *state.Snapshot, in *inspection) {
 	s.askAboutPredecessor(ctx, snap, in)
 
-	img := pinning.Imported(snap, in.Task)
+	img := pinning.Imported(snap, in.job.Namespace, in.Task)
 	if img == nil {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/images"
 	"github.com/drover-io/drover/images/pinning"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 func imageHandlers() handlers {
@@ -53,6 +54,7 @@ func listImages(c *call, snap *state.Snapshot) ([]api.ImageListItem, error) {
 			Copies:  img.Copies,
 			Holders: len(img.Holders), Live: len(snap.LiveHolders(img)), CreatedAt: snap.Date(img.CreatedAt),
 			CreateIndex: img.CreateIndex, ModifyIndex: img.ModifyIndex,
+			Private: img.Private, Namespaces: img.Namespaces,
 		}
 	})
 }
@@ -63,7 +65,7 @@ func (c *call) image(snap *state.Snapshot) (*state.Image, error) {
 	if err != nil {
 		return nil, api.NewError(api.CodeInvalid, "use a name such as app:1, or a digest", "%s", err)
 	}
-	img := snap.FindImage(ref)
+	img := snap.FindImageFrom(c.opts.namespace, ref)
 	if img == nil {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover image list` or GET /v1/images",
 			"imported image %q not found", c.id())
@@ -96,7 +98,12 @@ func removeImage(c *call) (*api.WriteResponse, error) {
 	if err != nil {
 		return nil, api.NewError(api.CodeInvalid, "use a name such as app:1, or a digest", "%s", err)
 	}
-	return c.commit(state.RemoveImage{RequestID: c.requestID, Ref: ref, Force: force, Time: c.s.b.Now()})
+
+	cmd := state.RemoveImage{RequestID: c.requestID, Ref: ref, Force: force, Time: c.s.b.Now()}
+	if c.s.b.State.Snapshot().Level() >= feature.PrivateImages {
+		cmd.Namespace = c.opts.namespace
+	}
+	return c.commit(cmd)
 }
 
 // importImage imports an archive as it arrives.
@@ -181,7 +188,7 @@ func pinImages(snap *state.Snapshot, job *state.Job, mode string) ([]api.ImagePi
 		if err != nil {
 			return "", false
 		}
-		if img := snap.FindImage(ref); img != nil {
+		if img := snap.FindImageFor(job.Namespace, ref); img != nil {
 			return img.Digest, true
 		}
 		return "", false

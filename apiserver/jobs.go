@@ -186,7 +186,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	job, renamed := projectnames.Assign(c.jobSnapshot(), job)
 	warnings = slices.Concat(warnings, renamed, c.shareWarnings(snap, job), c.supersededWarnings(snap, job))
 	keepConfinement(snap, job)
-	return job, warnings, errs.First(c.checkConfined(snap, job), c.confineVolumes(snap, job))
+	return job, warnings, errs.First(c.checkConfined(snap, job), c.confineVolumes(snap, job), checkOwnImages(snap, job))
 }
 
 // rejectMultiregion refuses a job that the CLI has not expanded, because a cluster cannot deploy to other regions.

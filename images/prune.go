@@ -77,7 +77,7 @@ func ImportedFor(snap *state.Snapshot, job *state.Job) (images []*state.Image) {
 	for image := range references(job) {
 		matches := imageMatcher(image)
 		for img := range snap.Images() {
-			if !img.Removed && matches(img) {
+			if !img.Removed && img.UsableBy(job.Namespace) && matches(img) {
 				images = append(images, img)
 			}
 		}

@@ -86,7 +86,7 @@ func (u Use) followed(snap *state.Snapshot) bool {
 
 	// A registry may have an unrelated image under the name of an imported one.
 	wasImported := snap.Image(u.Digest) != nil || imageimport.NamespaceOf(u.Name) != ""
-	if wasImported || snap.FindImage(state.ImageRef{Name: u.Name}) != nil {
+	if wasImported || snap.FindImageFor(u.Job.Namespace, state.ImageRef{Name: u.Name}) != nil {
 		return false
 	}
 

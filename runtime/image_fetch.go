@@ -175,7 +175,7 @@ func (f *ImageFetch) recordFailure(h ImageHolder, err error) {
 
 // refresh updates the list of holders, because more nodes may have fetched the image in the meantime.
 func (f *ImageFetch) refresh(ctx context.Context) error {
-	img, err := f.Source.FindImage(ctx, f.Image.Digest)
+	img, err := f.Source.FindImage(ctx, "", f.Image.Digest)
 	if err != nil {
 		return nil // keep using the old list
 	}

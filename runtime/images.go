@@ -3,10 +3,13 @@ package runtime
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api/imageshare"
+	"github.com/drover-io/drover/jobspecs/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -75,9 +78,9 @@ type ImageHolder struct {
 
 // ImageSource gives a driver access to the images in the cluster. The agent implements it.
 type ImageSource interface {
-	// FindImage looks up an image by name or digest. It returns nil if the image does not exist, and an error if the
-	// cluster cannot be queried.
-	FindImage(ctx context.Context, ref string) (*ClusterImage, error)
+	// FindImage looks up an image by name or digest, and prefers one that the namespace may use. It returns nil if the
+	// image does not exist, and an error if the cluster cannot be queried.
+	FindImage(ctx context.Context, namespace, ref string) (*ClusterImage, error)
 	// ReadBlob streams a blob from a holder, starting at offset, until ctx is canceled. It returns ErrNoContent,
 	// ErrHolderBusy, or another error if the holder is unreachable.
 	ReadBlob(ctx context.Context, from ImageHolder, digest string, offset int64) (io.ReadCloser, error)
@@ -94,6 +97,31 @@ type ImageUser struct {
 	Tenant string
 	// Inherited is set if the namespace used the image before nodes recorded who had pulled what.
 	Inherited bool
+
+	// Namespace chooses among the imported images that have one name.
+	Namespace string
+	// ChecksImports is set if the cluster must confirm that the namespace may use an imported image. It has done so
+	// for the digest Approved.
+	ChecksImports bool
+	Approved      string
+}
+
+// IsApproved reports whether the user may run the imported image with a digest without asking the cluster.
+func (u ImageUser) IsApproved(digest string) bool { return !u.ChecksImports || u.Approved == digest }
+
+// FindImport looks up the imported image that a task names. It returns nil if the image must come from a registry,
+// which includes an image that another namespace has imported too.
+func (u ImageUser) FindImport(ctx context.Context, src ImageSource, image string) (*ClusterImage, error) {
+	found, err := src.FindImage(ctx, u.Namespace, image)
+	if found == nil || !u.ChecksImports || found.UsableBy(u.Namespace) {
+		return found, err
+	}
+
+	if ref, _ := state.ParseImage(image); taskconfig.HasRegistry(ref) { // the cluster has parsed it
+		return nil, nil
+	}
+	return nil, fmt.Errorf("image %s belongs to another namespace; build or import it for namespace %q: %w", image,
+		u.Namespace, ErrNotRetryable)
 }
 
 func (r *record) imageUser(t *state.Task) ImageUser {
@@ -101,8 +129,13 @@ func (r *record) imageUser(t *state.Task) ImageUser {
 		return ImageUser{Tenant: r.Alloc.Namespace, Inherited: true}
 	}
 	image, _ := t.Config["image"].(string)
-	return ImageUser{
+	user := ImageUser{
 		Tenant:    imageshare.Tenant(r.Alloc.Namespace, r.Images.NamespaceIndex),
 		Inherited: slices.Contains(r.Images.Inherited, image),
+		Namespace: r.Alloc.Namespace, ChecksImports: r.Images.ChecksImports,
 	}
+	if digest := image[strings.LastIndexByte(image, '@')+1:]; slices.Contains(r.Images.Imports, digest) {
+		user.Approved = digest
+	}
+	return user
 }

@@ -40,7 +40,7 @@ func newSlowPeer(t *testing.T, size int, pause time.Duration) *slowPeer {
 	return p
 }
 
-func (p *slowPeer) FindImage(context.Context, string) (*runtime.ClusterImage, error) {
+func (p *slowPeer) FindImage(context.Context, string, string) (*runtime.ClusterImage, error) {
 	return p.image, nil
 }
 
@@ -153,7 +153,7 @@ type restoredPeer struct {
 	at time.Time
 }
 
-func (p restoredPeer) FindImage(context.Context, string) (*runtime.ClusterImage, error) {
+func (p restoredPeer) FindImage(context.Context, string, string) (*runtime.ClusterImage, error) {
 	if time.Now().Before(p.at) {
 		return &runtime.ClusterImage{Image: p.image.Image, From: make([]runtime.ImageHolder, 50), Restoring: true}, nil
 	}
@@ -187,7 +187,7 @@ type lookupRecorder struct {
 	lookups chan string
 }
 
-func (r lookupRecorder) FindImage(ctx context.Context, name string) (*runtime.ClusterImage, error) {
+func (r lookupRecorder) FindImage(ctx context.Context, _, name string) (*runtime.ClusterImage, error) {
 	r.lookups <- fmt.Sprint(name, " ", imageshare.StartFrom(ctx) != imageshare.Start{})
 	return r.image, nil
 }

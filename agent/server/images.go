@@ -83,6 +83,7 @@ func (s *Server) AnnounceImage(ctx context.Context, req *api.ImageAnnounceReques
 	}
 	img := *req.Image
 	img.Holders = []string{req.NodeID}
+	imageleader.AssignOwners(s.store.Snapshot(), &img, req.Restored)
 	_, index, err := s.commit(ctx, state.UpsertImage{RequestID: req.RequestID, Image: &img, Restored: req.Restored,
 		Time: t.clock.Now()})
 	if err != nil {

@@ -33,7 +33,7 @@ func (d *Directory) planFirstCopies(snap *state.Snapshot, now time.Time) {
 	d.demands.update(snap)
 	failures := map[firstCopyKey]firstCopyFailures{}
 	for _, img := range d.demands.ofRuns {
-		if snap.FindImage(state.ImageRef{Digest: img.Task.ImageDigest()}) != nil {
+		if snap.FindImageFor(img.Job.Namespace, state.ImageRef{Digest: img.Task.ImageDigest()}) != nil {
 			continue // imported
 		}
 

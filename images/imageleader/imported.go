@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
 
 // ImportedOrders compares a node's imported images with the recorded and the desired state. An unknown image is never
@@ -67,4 +68,16 @@ func mustFetch(snap *state.Snapshot, img *state.Image, nodeID string) bool {
 	slices.SortFunc(eligible, func(a, b *state.Node) int { return cmp.Compare(rank(a), rank(b)) })
 	chosen := eligible[:min(len(eligible), img.Copies-len(live))]
 	return slices.ContainsFunc(chosen, func(n *state.Node) bool { return n.ID == nodeID })
+}
+
+// AssignOwners sets the namespaces of an image that a node has announced. One that is added again after a restore keeps
+// those that its holder remembers, because it may have lost the names that they were derived from.
+func AssignOwners(snap *state.Snapshot, img *state.Image, restored bool) {
+	switch {
+	case snap.Level() < feature.PrivateImages:
+		img.Private, img.Namespaces = false, nil
+	case !restored || !img.Private:
+		img.Namespaces = snap.ImageOwners(img)
+		img.Private = len(img.Namespaces) > 0
+	}
 }

@@ -181,8 +181,11 @@ func (d *Directory) pulledTags() map[string]map[string]imageshare.ImageCopy {
 // observeTag returns nil if a tag needs no spare copy. images are its uses, and copies are by node ID.
 func observeTag(snap *state.Snapshot, images []versionImage, copies map[string]imageshare.ImageCopy) *tagStatus {
 	kept := slices.IndexFunc(images, func(img versionImage) bool { return img.keep && img.inService })
-	if kept < 0 || len(copies) == 0 || snap.FindImage(state.ImageRef{Name: images[kept].Name}) != nil {
+	if kept < 0 || len(copies) == 0 {
 		return nil
+	}
+	if snap.FindImageFor(images[kept].Job.Namespace, state.ImageRef{Name: images[kept].Name}) != nil {
+		return nil // imported
 	}
 
 	t := &tagStatus{versionImage: images[kept]}

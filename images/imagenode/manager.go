@@ -343,11 +343,11 @@ func (m *Manager) OpenBlob(ctx context.Context, digest string) (Blob, error) {
 
 // FindImage looks up an image on the leader, because a follower may not know of a recent import yet. It returns nil if
 // the cluster has no such image.
-func (m *Manager) FindImage(ctx context.Context, ref string) (*runtime.ClusterImage, error) {
+func (m *Manager) FindImage(ctx context.Context, namespace, ref string) (*runtime.ClusterImage, error) {
 	var view *api.ImageView
 	err := m.cfg.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		var err error
-		view, _, err = peer.Image(ctx, ref, api.QueryOptions{})
+		view, _, err = peer.Image(ctx, ref, api.QueryOptions{Namespace: namespace})
 		return err
 	})
 	switch {

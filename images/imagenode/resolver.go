@@ -70,14 +70,14 @@ func (r Resolver) resolveImage(ctx context.Context, q api.ImageQuestion) api.Ima
 	var view *api.ImageView
 	err := r.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		var err error
-		view, _, err = peer.Image(ctx, q.Image, api.QueryOptions{})
+		view, _, err = peer.Image(ctx, q.Image, api.QueryOptions{Namespace: q.Namespace})
 		return err
 	})
 	switch {
-	case err == nil:
+	case err == nil && view.UsableBy(q.Namespace):
 		out.Digest, out.Imported = view.Digest, true
 		return out
-	case !errors.Is(err, api.ErrNotFound):
+	case err != nil && !errors.Is(err, api.ErrNotFound):
 		out.Error = err.Error()
 		return out
 	}

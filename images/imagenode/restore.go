@@ -21,7 +21,7 @@ func (m *Manager) Restore(ctx context.Context, digest string, archive io.Reader)
 		return fmt.Errorf("the archive has the image %s instead of %s", got, digest)
 	}
 
-	img, err := m.FindImage(ctx, digest)
+	img, err := m.FindImage(ctx, "", digest)
 	if err != nil {
 		return err
 	}

@@ -98,7 +98,7 @@ func (m *Manager) completeBlobs(ctx context.Context, images []imageimport.Image)
 
 // readBlobs returns the blobs of an image, or nil if no holder sends its manifests.
 func (m *Manager) readBlobs(ctx context.Context, digest string) imageimport.Blobs {
-	img, err := m.FindImage(ctx, digest)
+	img, err := m.FindImage(ctx, "", digest)
 	if err != nil || img == nil {
 		return nil
 	}

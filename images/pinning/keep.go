@@ -32,7 +32,7 @@ func KeptDigest(snap *state.Snapshot, j *state.Job, task *state.Task) (digest st
 		}
 
 		digest, _ = digestIn(v, j, task)
-		isRemovedImport := snap.FindImage(wanted) != nil && snap.Image(digest) == nil
+		isRemovedImport := snap.FindImageFor(j.Namespace, wanted) != nil && snap.Image(digest) == nil
 		if digest != "" && (isStable || !isRemovedImport) {
 			return digest, true
 		}

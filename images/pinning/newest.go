@@ -107,7 +107,7 @@ func (r *Resolver) resolveAgain(ctx context.Context, uses []images.Use) (answere
 	queries := map[queryKey]*query{}
 	for _, u := range uses {
 		q, err := r.queryFor(u.Job, u.Group, u.Task, u.Image)
-		if img := r.Snapshot.FindImage(state.ImageRef{Name: u.Name}); img != nil {
+		if img := r.Snapshot.FindImageFor(u.Job.Namespace, state.ImageRef{Name: u.Name}); img != nil {
 			q.answer = api.ImageAnswer{Digest: img.Digest, Imported: true}
 		} else if err != nil {
 			q.answer.Error = err.Error()

@@ -132,7 +132,7 @@ func (r *Resolver) eachNewImage(j *state.Job, visit func(*state.TaskGroup, *stat
 			}
 
 			// Nodes pull the platforms that an import lacks.
-			if img := r.Snapshot.FindImage(ref); img == nil || len(img.Missing) > 0 {
+			if img := r.Snapshot.FindImageFor(j.Namespace, ref); img == nil || len(img.Missing) > 0 {
 				visit(g, &g.Tasks[k], cacheKey{j.Namespace, ref.Digest})
 			}
 		}

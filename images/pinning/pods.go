@@ -36,8 +36,8 @@ func PodDigest(snap *state.Snapshot, j *state.Job, task *state.Task) (digest str
 
 	// An import is how users supply an image that the pods lack.
 	img := snap.Image(old.Digest)
-	wasRemoved := img != nil && snap.FindImage(old) == nil && !j.IsBatchPod(g.Name)
-	if snap.FindImage(wanted) != nil && (old.Digest == "" || wasRemoved) {
+	wasRemoved := img != nil && snap.FindImageFor(j.Namespace, old) == nil && !j.IsBatchPod(g.Name)
+	if snap.FindImageFor(j.Namespace, wanted) != nil && (old.Digest == "" || wasRemoved) {
 		return "", false
 	}
 	return old.Digest, true

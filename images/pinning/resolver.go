@@ -147,7 +147,7 @@ func (r *Resolver) tags(req *api.JobPinRequest, j *state.Job, queries map[queryK
 			}
 
 			x := tag{ImagePin: api.ImagePin{TaskGroup: g.Name, Task: t.Name, Image: image}}
-			img := r.Snapshot.FindImage(ref)
+			img := r.Snapshot.FindImageFor(j.Namespace, ref)
 			// An import is how users supply the image of a tag that could not be pinned.
 			if digest, keeps := r.keptDigest(req, j, t); keeps && (digest != "" || img == nil) {
 				x.Digest, x.Unchanged, x.Imported = digest, true, r.Snapshot.Image(digest) != nil

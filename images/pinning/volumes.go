@@ -11,10 +11,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Imported returns the imported image that a task names, or nil.
-func Imported(snap *state.Snapshot, t *state.Task) *state.Image {
+// Imported returns the imported image that a task of a namespace names, or nil.
+func Imported(snap *state.Snapshot, namespace string, t *state.Task) *state.Image {
 	if _, ref := imageOf(t); ref.Name+ref.Digest != "" {
-		return snap.FindImage(ref)
+		return snap.FindImageFor(namespace, ref)
 	}
 	return nil
 }
@@ -56,8 +56,8 @@ func (r *Resolver) inspect(
 	if ref.Name == "" || r.paused() || r.Snapshot.CheckNamespace(j) != nil { // as in Pin
 		return api.ImageAnswer{}
 	}
-	if img := r.Snapshot.FindImage(ref); img != nil && len(img.Missing) == 0 { // no registry needs to have it
-		return api.ImageAnswer{}
+	if img := r.Snapshot.FindImageFor(j.Namespace, ref); img != nil && len(img.Missing) == 0 {
+		return api.ImageAnswer{} // no registry needs to have it
 	}
 
 	key := cacheKey{j.Namespace, cmp.Or(ref.Digest, ref.Name)}

@@ -35,6 +35,13 @@ type ImageUser struct {
 	Tenant string
 	// Inherited is set if the namespace used the image before nodes recorded who had pulled what.
 	Inherited bool
+
+	// Namespace chooses among the imported images that have one name.
+	Namespace string
+	// ChecksImports is set if the cluster must confirm that the namespace may use an imported image. It has done so
+	// for the digest Approved.
+	ChecksImports bool
+	Approved      string
 }
 
 // ParseMirror parses the address of a mirror. The scheme is "" if the address has none.

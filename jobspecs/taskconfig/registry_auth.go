@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/distribution/reference"
+
+	"github.com/drover-io/drover/state"
 )
 
 // A registry's definite answers, as opposed to failures to reach it.
@@ -23,6 +25,12 @@ var (
 // ImageName returns an image without the prefixes that Nomad's drivers accept.
 func ImageName(image string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(image, "https://"), "docker://")
+}
+
+// HasRegistry reports whether a registry could serve an image. Only an import can supply a bare digest, or a name below
+// state.ImageDomain.
+func HasRegistry(ref state.ImageRef) bool {
+	return ref.Name != "" && !strings.HasPrefix(ref.Name, state.ImageDomain+"/")
 }
 
 // RegistryOf returns the canonical registry of an image, or "" for a file or an invalid name.

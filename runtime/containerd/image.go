@@ -101,7 +101,7 @@ func (d *Driver) findImage(ctx context.Context, s *session, o taskconfig.Options
 		return d.fileImage(ctx, s, path, o.LocalFiles)
 	}
 	timeout := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())
-	img, known, err := d.clusterImage(ctx, s, o.Image, timeout)
+	img, known, err := d.clusterImage(ctx, s, o, timeout)
 	if partial, ok := errors.AsType[*partialImportError](err); ok {
 		o.Image = partial.pinned
 		if img, err = d.registryImage(ctx, s, o, refresh); err != nil {

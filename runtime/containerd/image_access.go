@@ -142,6 +142,8 @@ func (d *Driver) access(ctx context.Context, img client.Image, user runtime.Imag
 	digest := img.Target().Digest.String()
 	inherited := user.Inherited && img.Labels()[labelSubstitute] == ""
 	switch {
+	case user.ChecksImports && strings.HasPrefix(img.Name(), importedImagePrefix):
+		return afterPull // only the cluster knows who may use it
 	case user.Tenant == "" || inherited || g[user.Tenant] == digest || g[everyTenant] == digest:
 		return always
 	case strings.HasPrefix(img.Name(), fileImagePrefix) || strings.HasPrefix(img.Name(), unverifiedImagePrefix):

@@ -602,7 +602,7 @@ type fakeCluster struct {
 	stored      []string
 }
 
-func (p *fakeCluster) FindImage(_ context.Context, ref string) (*runtime.ClusterImage, error) {
+func (p *fakeCluster) FindImage(_ context.Context, _, ref string) (*runtime.ClusterImage, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.unreachable {

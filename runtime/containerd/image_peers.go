@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,13 +37,15 @@ const (
 
 // clusterImage returns an image that was imported into the cluster, and fetches it if necessary. known is false if the
 // image must come from a registry instead.
-func (d *Driver) clusterImage(ctx context.Context, s *session, name string, stall time.Duration) (img client.Image,
-	known bool, err error) {
+func (d *Driver) clusterImage(
+	ctx context.Context, s *session, o taskconfig.Options, stall time.Duration,
+) (img client.Image, known bool, err error) {
+	name, user := o.Image, runtime.ImageUser(o.ImageUser)
 	ref, err := state.ParseImage(name)
 	if err != nil {
 		return nil, false, nil // the caller reports the invalid name
 	}
-	if ref.Digest != "" {
+	if ref.Digest != "" && user.IsApproved(ref.Digest) {
 		if img, err := localImage(ctx, s, importedName(ref.Digest)); img != nil || err != nil {
 			return img, true, err
 		}
@@ -53,8 +56,10 @@ func (d *Driver) clusterImage(ctx context.Context, s *session, name string, stal
 	}
 	lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	found, err := src.FindImage(lookupCtx, name)
+	found, err := user.FindImport(lookupCtx, src, name)
 	switch {
+	case errors.Is(err, runtime.ErrNotRetryable):
+		return nil, true, err
 	case err != nil && ref.Digest != "":
 		d.log.Warn("cannot look up an image in the cluster, trying its registry", "image", name, "error", err)
 		return nil, false, nil // a digest identifies the same image everywhere

@@ -161,11 +161,14 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", runtime.ErrNotRetryable, err)
 	}
-	if ref.Digest != "" && (d.hasImage(ref.Digest) || d.wasPublished(ref.Digest)) {
+	isCached := d.hasImage(ref.Digest) && spec.ImageUser.IsApproved(ref.Digest)
+	if ref.Digest != "" && (isCached || d.wasPublished(ref.Digest)) {
 		return ref.Digest, nil
 	}
-	img, err := src.FindImage(ctx, name)
+	img, err := spec.ImageUser.FindImport(ctx, src, name)
 	switch {
+	case errors.Is(err, runtime.ErrNotRetryable):
+		return "", err
 	case err != nil:
 		return "", fmt.Errorf("look up image %s in the cluster: %w: %w", name, runtime.ErrUnavailable, err)
 	case img == nil:

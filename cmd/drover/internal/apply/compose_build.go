@@ -145,14 +145,15 @@ func setImage(b *builder.Build, image string) {
 
 // isMissing reports whether an image is neither imported nor in a registry.
 func isMissing(ctx context.Context, c *api.Client, b *builder.Build) (bool, error) {
-	_, _, err := c.Image(ctx, b.Image, api.QueryOptions{})
+	img, _, err := c.Image(ctx, b.Image, api.QueryOptions{Namespace: b.Job.Namespace})
+	isUnknown := errors.Is(err, api.ErrForbidden)
 	switch {
-	case err == nil:
+	case err == nil && img.UsableBy(b.Job.Namespace):
 		return false, nil
-	case !cli.IsNotFound(err) && !errors.Is(err, api.ErrForbidden):
+	case err != nil && !cli.IsNotFound(err) && !isUnknown:
 		return false, err
 	case !b.Named:
-		return cli.IsNotFound(err), nil
+		return !isUnknown, nil
 	}
 
 	answers, err := c.ResolveImagesIn(ctx, b.Job.Namespace, []api.ImageQuestion{{Image: b.Image}})
