@@ -24,7 +24,7 @@ func (a *Agent) openCatalog() {
 		Self: api.CatalogNode{ID: a.self.id.NodeID, Name: a.cfg.Name, Datacenter: a.cfg.Datacenter,
 			Address: a.addrs.hostIP, Server: a.cfg.Server.Enabled},
 		Port: cfg.HTTPPort, Version: a.opts.Version, Poll: a.pollCatalog, ResolveToken: a.resolveCatalogToken,
-		NamespaceAt: a.namespaceAt,
+		JobAt: a.jobAt,
 		ServiceTable: func() *state.NetTable {
 			if a.client == nil {
 				return nil
@@ -58,11 +58,18 @@ func (a *Agent) openCatalog() {
 	a.catalogPorts = consulports.New(ports)
 }
 
-func (a *Agent) namespaceAt(addr netip.Addr) string {
+func (a *Agent) jobAt(addr netip.Addr) *state.Job {
 	if a.client == nil {
-		return ""
+		return nil
 	}
-	return a.client.NamespaceAt(addr)
+	return a.client.JobAt(addr)
+}
+
+func (a *Agent) namespaceAt(addr netip.Addr) string {
+	if j := a.jobAt(addr); j != nil {
+		return j.Namespace
+	}
+	return ""
 }
 
 // catalogAddresses returns the IP addresses that the catalog listens on.

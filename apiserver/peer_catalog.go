@@ -1,6 +1,10 @@
 package apiserver
 
-import "github.com/drover-io/drover/api"
+import (
+	"slices"
+
+	"github.com/drover-io/drover/api"
+)
 
 func protoCatalog(c *call, req *api.CatalogRequest) (*api.CatalogUpdate, error) {
 	if c.s.b.Catalog == nil {
@@ -24,5 +28,8 @@ func protoCatalogToken(c *call, req *api.CatalogTokenRequest) (*api.CatalogGrant
 	if req.Token == "" || g.open || g.invalidToken {
 		return &api.CatalogGrant{}, nil
 	}
-	return &api.CatalogGrant{Namespaces: g.ServiceNamespaces(snap)}, nil
+
+	namespaces := g.ServiceNamespaces(snap)
+	masked := slices.DeleteFunc(slices.Clone(namespaces), g.ReadsTags)
+	return &api.CatalogGrant{Namespaces: namespaces, Masked: masked}, nil
 }

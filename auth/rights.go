@@ -205,6 +205,9 @@ func grantedBy(p *state.ACLPolicy, rule *state.NamespaceRule) capabilities {
 	}
 
 	granted.addImplied()
+	if granted[api.CapReadJob] && showsWholeJobs(p) {
+		granted[api.CapReadPasswords] = true
+	}
 	if granted[api.CapReadFS] && (nomad || p.WrittenAtLevel >= feature.LogsWithFiles) {
 		granted[api.CapReadLogs] = true
 	}

@@ -242,19 +242,20 @@ func TestCatalogAccess(t *testing.T) {
 		c.runService("default", "api", 8003)
 		local, outside := c.Nodes[3].catalog(), catalogClient{from: c.admin, to: c.Nodes[3]}
 		c.Eventually(time.Minute, func() error { return local.hasPorts("api", 8003) })
-		for _, client := range []catalogClient{local, local.with("X-Consul-Token", "left-over"),
-			{from: c.Nodes[1].Host, to: c.Nodes[3]}} {
+		for _, client := range []catalogClient{local, local.with("X-Consul-Token", "left-over")} {
 			c.succeed(nil, client.lists("api"))
 			c.succeed(nil, client.hasPorts("web"))
 			c.succeed(nil, client.hasPorts("web.shop"))
 		}
 		for _, client := range []catalogClient{outside, outside.with("X-Consul-Token", "left-over"),
-			local.with("X-Forwarded-For", "127.0.0.1")} {
+			local.with("X-Forwarded-For", "127.0.0.1"), {from: c.Nodes[1].Host, to: c.Nodes[3]}} {
 			if res := client.get("catalog/services"); res.status != http.StatusForbidden {
 				t.Errorf("from %s with %v: %+v", client.from.IP(), client.header, res)
 			}
 		}
-		for from, want := range map[*simnet.Host]string{c.admin: "REFUSED", c.Nodes[1].Host: "\t1 1 8003 "} {
+		for from, want := range map[*simnet.Host]string{
+			c.admin: "REFUSED", c.Nodes[1].Host: "REFUSED", c.Nodes[3].Host: "\t1 1 8003 ",
+		} {
 			if got := querySRV(t, from, c.Nodes[3], "api.service.consul."); !strings.Contains(got, want) {
 				t.Errorf("DNS from %s: got %s, want %q", from.IP(), got, want)
 			}

@@ -32,22 +32,22 @@ func (c *Client) CatalogChanged() {
 // ServiceTable is like NetTable, but sets Unroutable if programs on this node must not get pod addresses.
 func (c *Client) ServiceTable() *state.NetTable { return cmp.Or(c.pods.Unroutable(), c.NetTable()) }
 
-// NamespaceAt returns the namespace of the local allocation with an IP address, or "" if there is none.
-func (c *Client) NamespaceAt(addr netip.Addr) string {
+// JobAt returns the job of the local allocation with an IP address, or nil if there is none.
+func (c *Client) JobAt(addr netip.Addr) *state.Job {
 	t := c.NetTable()
 	if t == nil || !t.Range.Contains(addr) {
-		return ""
+		return nil
 	}
 	i := slices.IndexFunc(t.Nodes, func(n state.NetNode) bool { return n.ID == c.cfg.NodeID })
 	if i < 0 {
-		return ""
+		return nil
 	}
 	for _, a := range c.runner.Assigned() {
 		if a.Slot > 0 && state.PodAddr(t.Range, t.Nodes[i].Number, int(a.Slot)) == addr {
-			return a.Namespace
+			return a.Job
 		}
 	}
-	return ""
+	return nil
 }
 
 // DisplacesCatalog reports whether a local allocation takes precedence over the catalog at a port.

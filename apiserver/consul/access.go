@@ -9,6 +9,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 // client identifies the sender of a request.
@@ -41,25 +44,34 @@ func httpClient(r *http.Request) client {
 
 // onThisNode reports whether a client runs on this node, directly or in an allocation.
 func (s *Server) onThisNode(c client) bool {
-	return !c.proxied && (c.local || c.addr.IsLoopback() || s.cfg.NamespaceAt(c.addr) != "")
+	return !c.proxied && (c.local || c.addr.IsLoopback() || s.cfg.JobAt(c.addr) != nil)
 }
 
 // sourceAccess returns the lists of namespaces that a client sees because of its address. It returns nil if the address
 // grants no access.
 func (s *Server) sourceAccess(snap *snapshot, c client) [][]string {
-	policy := snap.source.Namespaces
-	if !c.proxied {
-		if own := s.cfg.NamespaceAt(c.addr); own != "" {
-			return [][]string{policy, {own}}
-		}
-		if c.local || c.addr.IsLoopback() || snap.sources[c.addr] {
-			return [][]string{policy}
-		}
+	policy, limit := snap.source.Namespaces, snap.source.Limit
+	switch job := s.cfg.JobAt(c.addr); {
+	case c.proxied:
+	case job != nil && seesPolicy(job, limit):
+		return [][]string{policy, {job.Namespace}}
+	case job != nil:
+		return [][]string{{job.Namespace}}
+	case c.local, c.addr.IsLoopback():
+		return [][]string{policy}
+	case snap.sources[c.addr] && limit == nil: // any task of that node can connect with its address
+		return [][]string{policy}
 	}
+
 	if slices.ContainsFunc(s.cfg.AllowedSources(), func(p netip.Prefix) bool { return p.Contains(c.addr) }) {
 		return [][]string{policy}
 	}
 	return nil
+}
+
+// seesPolicy reports whether the tasks of a job see the namespaces of the catalog's policy. limit may be nil.
+func seesPolicy(j *state.Job, limit *api.CatalogLimit) bool {
+	return limit == nil || (j.CreateIndex <= limit.CreatedUpTo && !slices.Contains(limit.Except, j.Namespace))
 }
 
 // authorize returns what a client sees of the current catalog.
@@ -83,6 +95,7 @@ func (s *Server) authorize(ctx context.Context, c client) (*view, *httpError) {
 		case err != nil && (!trusted || !offline): // without servers, a leftover token must not lock the client out
 			return nil, errorf(http.StatusServiceUnavailable, "no server can check the token; try again")
 		case len(g.namespaces) > 0:
+			v.masked = slices.DeleteFunc(slices.Clone(g.masked), v.seesNamespace) // unless its address shows them
 			v.namespaces = append(v.namespaces, g.namespaces)
 		}
 		v.offset += g.changes
@@ -95,5 +108,6 @@ func (s *Server) authorize(ctx context.Context, c client) (*view, *httpError) {
 		what = "proxied " + what
 	}
 	return nil, errorf(http.StatusForbidden, "Permission denied: %s need a Drover token that may read jobs; set "+
-		"X-Consul-Token, or add the address to consul_catalog.allow_cidrs in the agent's configuration", what)
+		"X-Consul-Token, use the agent on the client's own node, or add the address to consul_catalog.allow_cidrs in "+
+		"the agent's configuration", what)
 }

@@ -75,7 +75,9 @@ func testServer(t testing.TB) *Server {
 		ResolveToken: func(_ context.Context, token string) (*api.CatalogGrant, error) {
 			return &api.CatalogGrant{Namespaces: map[string][]string{"secret": {"shop"}}[token]}, nil
 		},
-		NamespaceAt:    func(addr netip.Addr) string { return map[string]string{pod: "shop"}[addr.String()] },
+		JobAt: func(addr netip.Addr) *state.Job {
+			return map[string]*state.Job{pod: {Namespace: "shop", CreateIndex: 7}}[addr.String()]
+		},
 		AllowedSources: func() []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")} },
 		Leader:         func() string { return "10.0.0.1:4647" },
 	})

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -73,7 +74,8 @@ func (s *snapshot) with(u *api.CatalogUpdate, cfg *Config) *snapshot {
 	next := *s
 	next.source, next.replaced = *u, make(chan struct{})
 	next.source.Nodes, next.source.Services, next.source.Removed = nil, nil, nil
-	accessChanged := first || !slices.Equal(s.source.Namespaces, u.Namespaces)
+	accessChanged := first || !slices.Equal(s.source.Namespaces, u.Namespaces) ||
+		!reflect.DeepEqual(s.source.Limit, u.Limit)
 	if !accessChanged && len(u.Nodes)+len(u.Services)+len(u.Removed) == 0 {
 		return &next
 	}

@@ -35,8 +35,8 @@ type Config struct {
 	Poll func(ctx context.Context, req *api.CatalogRequest) (*api.CatalogUpdate, error)
 	// ResolveToken asks a server what a token may see.
 	ResolveToken func(ctx context.Context, token string) (*api.CatalogGrant, error)
-	// NamespaceAt returns the namespace of the local allocation with an IP address, or "" if there is none.
-	NamespaceAt func(netip.Addr) string
+	// JobAt returns the job of the local allocation with an IP address, or nil if there is none.
+	JobAt func(netip.Addr) *state.Job
 	// ServiceTable returns the service table of this node. The function and its result may be nil.
 	ServiceTable func() *state.NetTable
 	// AllowedSources returns the ranges outside the cluster that are treated like nodes.

@@ -31,6 +31,7 @@ var errTooManyTokens = errors.New("this agent is receiving too many unknown toke
 // grant is what a token may see.
 type grant struct {
 	namespaces []string // sorted
+	masked     []string // those of them whose passwords it may not read
 	changes    uint64   // how often they have changed
 	aclIndex   uint64
 	checked    time.Time
@@ -94,10 +95,10 @@ func (c *tokenCache) refresh(ctx context.Context, key, token string, aclIndex ui
 	}
 	g.aclIndex, g.checked = aclIndex, time.Now()
 	if err == nil {
-		if known && !slices.Equal(g.namespaces, res.Namespaces) {
+		if known && !(slices.Equal(g.namespaces, res.Namespaces) && slices.Equal(g.masked, res.Masked)) {
 			g.changes++
 		}
-		g.namespaces = res.Namespaces
+		g.namespaces, g.masked = res.Namespaces, res.Masked
 	}
 	if len(g.namespaces) > 0 || c.valid.Contains(key) {
 		c.valid.Add(key, g)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/conceal"
 	"github.com/drover-io/drover/state"
 )
 
@@ -15,6 +16,7 @@ type view struct {
 	*snapshot
 	self       *api.CatalogNode
 	namespaces [][]string // sorted lists; the client sees their union
+	masked     []string   // those of them in which it must not see passwords
 	addresses  addressMap
 	// offset is added to every index. It grows when addresses changes or the client's token gains or loses a namespace.
 	offset uint64
@@ -26,11 +28,30 @@ type named struct {
 	name string
 }
 
-func (v *view) sees(s *service) bool {
-	return s.Namespace == "" || slices.ContainsFunc(v.namespaces, func(names []string) bool {
-		_, found := slices.BinarySearch(names, s.Namespace)
+func (v *view) sees(s *service) bool { return s.Namespace == "" || v.seesNamespace(s.Namespace) }
+
+func (v *view) seesNamespace(namespace string) bool {
+	return slices.ContainsFunc(v.namespaces, func(names []string) bool {
+		_, found := slices.BinarySearch(names, namespace)
 		return found
 	})
+}
+
+// shown returns a visible service without the values that the client must not see.
+func (v *view) shown(s *service) *service {
+	if !slices.Contains(v.masked, s.Namespace) {
+		return s
+	}
+
+	masked := *s
+	masked.Instances = slices.Clone(s.Instances)
+	for i := range masked.Instances {
+		if in := &masked.Instances[i]; in.Compose {
+			in.Tags, in.Meta = conceal.Tags(in.Tags), conceal.Labels(in.Meta)
+		}
+	}
+	masked.tags = tagsOf(masked.Instances)
+	return &masked
 }
 
 // compareClaims orders services with the same name: that of the default namespace, that of the agents, then the oldest.
@@ -47,9 +68,9 @@ func (v *view) assignNames(claimants []*service) (out []named) {
 		switch {
 		case s.removed || !v.sees(s):
 		case len(out) == 0:
-			out = append(out, named{s, s.Name})
+			out = append(out, named{v.shown(s), s.Name})
 		case s.Namespace != "":
-			out = append(out, named{s, s.Name + "." + s.Namespace})
+			out = append(out, named{v.shown(s), s.Name + "." + s.Namespace})
 		}
 	}
 	return out

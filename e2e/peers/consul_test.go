@@ -296,6 +296,8 @@ func (c *catalogCluster) prometheus(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.drover(t, "namespace", "apply", "monitoring")
+	policy := c.write(t, "catalog.hcl", `namespace "default" { capabilities = ["read-job"] }`)
+	c.drover(t, "acl", "policy", "apply", "consul-catalog", policy)
 	c.runJob(t, "prometheus", "prometheus="+c.write(t, "prometheus", string(binary)))
 	eventually(t, func(ctx context.Context) error {
 		var res struct {
@@ -335,9 +337,10 @@ func (c *catalogCluster) prometheus(t *testing.T) {
 func (c *catalogCluster) outside(t *testing.T) {
 	const own = "/proc/self/ns/net"
 	var services map[string]any
-	if _, err := fetch(t.Context(), c.Nodes[0].NetNS(), fmt.Sprintf("http://%s:8500/v1/catalog/services", c.worker.IP),
-		&services); err != nil {
-		t.Errorf("from another node: %v", err)
+	res, err := fetch(t.Context(), c.Nodes[0].NetNS(), fmt.Sprintf("http://%s:8500/v1/catalog/services", c.worker.IP),
+		&services)
+	if res == nil || res.StatusCode != http.StatusForbidden {
+		t.Errorf("from another node: got %v, want status 403", err)
 	}
 	for _, url := range []string{
 		fmt.Sprintf("http://%s:8500/v1/catalog/services", c.worker.IP),

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth"
+	"github.com/drover-io/drover/auth/conceal"
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/state"
 )
@@ -79,7 +80,7 @@ func build(prev *Catalog, snap *state.Snapshot, servers []gossip.Tags) *Catalog 
 	}
 	c := &Catalog{level: snap.Level(), servers: servers, services: map[state.ServiceKey]*api.CatalogService{},
 		header: api.CatalogUpdate{Epoch: snap.Epoch(), Generation: snap.Generation(), Index: snap.Index(),
-			ACLIndex: snap.ACLIndex(), Namespaces: auth.CatalogNamespaces(snap)}}
+			ACLIndex: snap.ACLIndex(), Namespaces: auth.CatalogNamespaces(snap), Limit: auth.CatalogLimit(snap)}}
 	since := prev.header.Index
 	for row := range snap.ServiceNames("*", "") {
 		key := state.ServiceKey{Namespace: row.Namespace, Name: row.Name}
@@ -104,12 +105,17 @@ func serviceRow(snap *state.Snapshot, name *state.ServiceName) *api.CatalogServi
 		return nil
 	}
 	s := &api.CatalogService{Namespace: name.Namespace, Name: name.Name, CreateIndex: name.CreateIndex}
+	inProject := map[string]bool{}
+	for _, id := range name.Jobs {
+		inProject[id] = conceal.InProject(snap, snap.Job(name.Namespace, id))
+	}
+
 	for i := range offers {
 		o := &offers[i]
 		r := snap.Registration(o)
 		s.Instances = append(s.Instances, api.CatalogInstance{
 			ID: r.ID, NodeID: r.NodeID, Address: r.Address, Port: r.Port, Tags: r.Tags, Meta: r.Meta,
-			Ready: o.Why == "", CreateIndex: r.CreateIndex,
+			Ready: o.Why == "", CreateIndex: r.CreateIndex, Compose: inProject[r.JobID],
 			Weights: *cmp.Or(o.Service.Weights, &state.ServiceWeights{Passing: 1, Warning: 1}),
 		})
 	}
