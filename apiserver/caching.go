@@ -3,6 +3,7 @@ package apiserver
 import (
 	"encoding/json"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/drover-io/drover/apiserver/internal/overload"
@@ -32,7 +33,10 @@ type responseCache struct {
 }
 
 // objectKey identifies a request for a single object.
-type objectKey struct{ route, namespace, id string }
+type objectKey struct {
+	route, namespace, id string
+	hides                bool // see call.mayHide
+}
 
 func newResponseCache() responseCache {
 	return responseCache{
@@ -71,7 +75,7 @@ func buildResponse[T any](
 	if err != nil {
 		return nil, err
 	}
-	out, err := encode(v, c.opts.pretty)
+	out, err := encode(shown(c, v), c.opts.pretty)
 	if err != nil {
 		return nil, err
 	}
@@ -108,10 +112,11 @@ func readCachedObject[T any](fn func(c *call, snap *state.Snapshot) (T, error), 
 			return nil, err
 		}
 		c.index = snap.Index()
-		if c.opts.pretty {
+		if c.opts.pretty || !c.sharesResponses() {
 			return fn(c, snap)
 		}
-		return c.s.cache.objects.Get(objectKey{c.rt.Name, c.opts.namespace, c.id()}, overload.CachePolicy[*encoded]{
+		key := objectKey{c.rt.Name, c.opts.namespace, c.id(), c.mayHide()}
+		return c.s.cache.objects.Get(key, overload.CachePolicy[*encoded]{
 			Build: func() (*encoded, error) { return buildResponse(c, snap, fn) },
 			Valid: func(e *encoded, _ bool) bool { return e.validAt(snap, watch(c).changed) },
 			Admit: func(e *encoded) bool { return len(e.data) <= maxCachedObjectSize },
@@ -157,7 +162,7 @@ func (c *call) listKey() string {
 			q[name] = values
 		}
 	}
-	return c.rt.Name + "\x00" + c.id() + "\x00" + q.Encode()
+	return c.rt.Name + "\x00" + c.id() + "\x00" + q.Encode() + "\x00" + strconv.FormatBool(c.mayHide())
 }
 
 // readThrottled is like read, for a response that is built from the whole state. Stale reads share one compressed

@@ -18,7 +18,7 @@ func TestCachedJobResponses(t *testing.T) {
 		a := h.place("web", "n1")
 		s1 := h.agents["s1"]
 		cached := func() *encoded {
-			out, _ := s1.server.cache.objects.Peek(objectKey{"job.read", "default", "web"})
+			out, _ := s1.server.cache.objects.Peek(objectKey{"job.read", "default", "web", false})
 			return out
 		}
 		read := func(path string) (int, string) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -108,7 +109,7 @@ func (s *Server) attempt(c *call, t target) attempt {
 		if err := c.checkReceiver(); err != nil {
 			return attempt{err: err, final: true}
 		}
-		if err := c.refusePurged(); err != nil {
+		if err := errs.First(c.refusePurged(), c.refuseHidden()); err != nil {
 			return attempt{err: err, final: true}
 		}
 		if err := c.admitBody(); err != nil { // receive has skipped it if the first target was another agent

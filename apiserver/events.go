@@ -200,7 +200,8 @@ func (s *eventStream) encode(lines *bytes.Buffer, batches []state.EventBatch) ([
 				events[i].Payload.Node = s.filter.grant.visibleNode(snap, n)
 			}
 		}
-		if err := enc.Encode(api.EventLine{Index: b.Index, Time: snap.Date(b.Time), Events: events}); err != nil {
+		line := api.EventLine{Index: b.Index, Time: snap.Date(b.Time), Events: events}
+		if err := enc.Encode(shown(s.c, line)); err != nil {
 			return nil, err
 		}
 	}

@@ -132,7 +132,8 @@ func read[T any](fn func(c *call, snap *state.Snapshot) (T, error), watch func(c
 	return func(c *call) error {
 		// Lists of jobs and applications have further fields for a caller who may read the jobs.
 		lacksDetails := c.rt.Capability == api.CapListJobs && !c.grant.Everywhere(api.CapReadJob)
-		if c.rt.List && watch != nil && c.acceptsGzip() && c.canSeeAll() && !lacksDetails {
+		isShared := c.canSeeAll() && !lacksDetails && c.sharesResponses()
+		if c.rt.List && watch != nil && c.acceptsGzip() && isShared {
 			return cached(c)
 		}
 		return plain(c)

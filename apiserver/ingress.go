@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/auth/conceal"
 	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/rule"
@@ -325,7 +326,7 @@ func describeNoRoute(all []state.IngressRoute, q *http.Request) string {
 		}
 		hosts = append(hosts, r.Hosts()...)
 		if host, err := rule.ParseHost(q.Host); err == nil && slices.Contains(r.Hosts(), host) {
-			same = append(same, all[i].Route.Rule)
+			same = append(same, conceal.Rule(all[i].Route.Rule))
 		}
 	}
 	slices.Sort(hosts)

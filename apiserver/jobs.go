@@ -170,6 +170,9 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	if err := errs.First(c.checkMounts(job), c.checkCSI(job), c.s.b.State.Snapshot().CheckRouters(job)); err != nil {
 		return nil, nil, err
 	}
+	if err := checkOwnImages(c.s.b.State.Snapshot(), job); err != nil {
+		return nil, nil, err
+	}
 	regionWarnings, err := c.checkJobRegion(job)
 	if err != nil {
 		return nil, nil, err
@@ -186,7 +189,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	job, renamed := projectnames.Assign(c.jobSnapshot(), job)
 	warnings = slices.Concat(warnings, renamed, c.shareWarnings(snap, job), c.supersededWarnings(snap, job))
 	keepConfinement(snap, job)
-	return job, warnings, errs.First(c.checkConfined(snap, job), c.confineVolumes(snap, job), checkOwnImages(snap, job))
+	return job, warnings, errs.First(c.checkConfined(snap, job), c.confineVolumes(snap, job))
 }
 
 // rejectMultiregion refuses a job that the CLI has not expanded, because a cluster cannot deploy to other regions.
@@ -314,9 +317,9 @@ func readJobVersions(c *call, snap *state.Snapshot) (*api.JobVersionsResponse, e
 			before = versions[i+1]
 		}
 		if before != nil {
-			diff := state.DiffJobs(before, v)
+			diff, was, is := compareVersions(c.reader(snap), withRelease(snap, before), after)
 			out.Diffs = append(out.Diffs, diff)
-			out.Settings = append(out.Settings, jobchange.Describe(diff, withRelease(snap, before), after, items))
+			out.Settings = append(out.Settings, jobchange.Describe(diff, was, is, items))
 		}
 	}
 	return out, nil

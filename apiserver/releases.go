@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/apply/applications"
 	"github.com/drover-io/drover/apply/git/stacksource"
 	"github.com/drover-io/drover/apply/jobchange"
+	"github.com/drover-io/drover/auth/conceal"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status/verdict"
 )
@@ -20,6 +21,7 @@ func releaseHandlers() handlers {
 // releaseHistory has the versions of a stack, or those of a job as if it were the only one of a stack.
 type releaseHistory struct {
 	snap      *state.Snapshot
+	reader    conceal.Reader
 	namespace string
 	items     jobchange.Items
 	stack     *state.Stack         // nil for a job
@@ -28,7 +30,10 @@ type releaseHistory struct {
 }
 
 func (c *call) releaseHistory(snap *state.Snapshot) (*releaseHistory, error) {
-	h := &releaseHistory{snap: snap, namespace: c.opts.namespace, items: c.comparableItems(snap, c.opts.namespace)}
+	h := &releaseHistory{
+		snap: snap, reader: c.reader(snap), namespace: c.opts.namespace,
+		items: c.comparableItems(snap, c.opts.namespace),
+	}
 	p := parser{values: c.query}
 	if p.flag("is_stack") {
 		if h.stack = snap.Stack(h.namespace, c.id()); h.stack == nil {
@@ -197,9 +202,8 @@ func (h *releaseHistory) changes(after *state.Snapshot, from, to []state.StackJo
 		}
 
 		if updated := after.JobVersion(h.namespace, member.ID, member.Version); old != nil && updated != nil {
-			change.Diff = state.DiffJobs(old, updated)
-			was, is := withRelease(h.snap, old), withRelease(after, updated)
-			change.Settings = jobchange.Brief(jobchange.Describe(change.Diff, was, is, h.items))
+			diff, was, is := compareVersions(h.reader, withRelease(h.snap, old), withRelease(after, updated))
+			change.Diff, change.Settings = diff, jobchange.Brief(jobchange.Describe(diff, was, is, h.items))
 		}
 		if change.Starts || len(change.Diff) > 0 {
 			all = append(all, change)

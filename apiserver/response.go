@@ -129,7 +129,7 @@ func (c *call) reply(v any) error {
 	out, ready := v.(*encoded)
 	if !ready {
 		var err error
-		if out, err = encode(v, c.opts.pretty); err != nil {
+		if out, err = encode(shown(c, v), c.opts.pretty); err != nil {
 			return err
 		}
 	}

@@ -287,8 +287,10 @@ func fuzzyTasks(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 func fuzzyConfig(key string) func(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 	return func(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 		return func(yield func(api.FuzzyMatch) bool) {
+			r := c.reader(snap)
 			for t, scope := range eachTask(c, snap) {
 				value, set := t.Config[key]
+				set = set && (key == "image" || !r.Hides(snap.Job(scope[0], scope[1])))
 				if set && !yield(api.FuzzyMatch{ID: fmt.Sprint(value), Scope: append(scope, t.Name)}) {
 					return
 				}

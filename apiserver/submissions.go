@@ -37,6 +37,12 @@ func readSubmission(c *call, snap *state.Snapshot) (*api.JobSubmission, error) {
 			return nil, p.err
 		}
 	}
+	if r := c.reader(snap); r.Hides(j) || r.Hides(snap.JobVersion(j.Namespace, j.ID, version)) {
+		return nil, api.NewError(api.CodeForbidden, "read the job without its values: "+jobCommand("inspect", j),
+			"permission denied: the file of job %s is from a Compose project, so reading it requires %s", j.ID,
+			api.CapReadPasswords)
+	}
+
 	text := snap.Submission(j.Namespace, j.ID, version)
 	if text == nil {
 		return nil, api.NewError(api.CodeNotFound, "read the job as JSON: "+jobCommand("inspect", j),

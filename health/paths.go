@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/auth/conceal"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status"
 	"github.com/drover-io/drover/status/condition"
@@ -228,7 +229,7 @@ func (o *overview) routeProblem(r *state.IngressRoute, f pathFault, paths []stat
 		}
 	}
 	f.Message = fmt.Sprintf("%s, from %s to the allocations on %s: %s",
-		cmp.Or(r.Route.Rule, fmt.Sprint("ingress port ", r.TCP)), machineNames(f.machines, nodes),
+		cmp.Or(conceal.Rule(r.Route.Rule), fmt.Sprint("ingress port ", r.TCP)), machineNames(f.machines, nodes),
 		machineNames(nodeIDs, nodes), f.Message)
 
 	subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}

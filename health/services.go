@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/auth/conceal"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/state"
@@ -30,7 +31,7 @@ func (o *overview) checkRoutes() {
 		reasons := r.Conflicts
 		if r.TCP != 0 {
 			reasons = append(reasons, r.Notes...)
-		} else if route = r.Route.Rule; route != "" {
+		} else if route = conceal.Rule(r.Route.Rule); route != "" {
 			if _, known := taken[r.Namespace]; !known {
 				taken[r.Namespace] = o.snap.TakenWebPorts(r.Namespace)
 			}
@@ -167,8 +168,8 @@ func (o *overview) checkService(cause string, subject state.Subject, row *state.
 		case r.Serving > 0, o.servedByOther(&r):
 		case r.TCP != 0:
 			rules = append(rules, fmt.Sprintf("TCP port %d", r.TCP))
-		case r.Route.Rule != "" && !slices.Contains(rules, r.Route.Rule):
-			rules = append(rules, r.Route.Rule)
+		case r.Route.Rule != "" && !slices.Contains(rules, conceal.Rule(r.Route.Rule)):
+			rules = append(rules, conceal.Rule(r.Route.Rule))
 		}
 	}
 	if up && len(rules) == 0 {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/auth/conceal"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -67,7 +68,7 @@ func (o *overview) warnOfSharedRoute(r *state.IngressRoute, first, second string
 		Subject: state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace},
 		What:    "two stacks share a route",
 		Why: fmt.Sprintf("The stacks %s and %s both declare %s, so requests may reach the wrong one. Change the "+
-			"rule in one of them, or stop it.", first, second, r.Route.Rule),
+			"rule in one of them, or stop it.", first, second, conceal.Rule(r.Route.Rule)),
 		Suggestions: []state.Suggested{{
 			Text: "List the routes", Command: wording.Command("ingress list", r.Namespace),
 		}},

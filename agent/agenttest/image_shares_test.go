@@ -143,11 +143,45 @@ func TestPrivilegedJobWarnsOfPipelinesImage(t *testing.T) {
 			"drover.local/shop/a:1": true, "x:1@" + shared.Images[0].Digest: true, "drover.local/shop/b:1": false,
 		} {
 			req := &api.JobRegisterRequest{Job: imageJob("admin", 0, image)}
+			req.Job.Namespace = "shop"
 			res, err := c.root.RegisterJob(t.Context(), req, api.WriteOptions{})
 			if err != nil || strings.Contains(fmt.Sprint(res.Warnings), `of namespace "shop"`) != want {
 				t.Errorf("%s: got %+v and %v, want a warning: %t", image, res, err, want)
 			}
 		}
+	})
+}
+
+func TestOtherNamespaceCannotRunImport(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		const name = "drover.local/shop/app:1"
+		res, err := importAs(t, c.userOf(c.leader, c.pipeline()), name, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		own := imageJob("app", 1, name)
+		own.Namespace = "shop"
+		c.runAsRoot(own, 1)
+
+		digest := res.Images[0].Digest
+		for _, image := range []string{name, "drover.local/shop/later:1", digest, "drover.local/default/x@" + digest} {
+			req := &api.JobRegisterRequest{Job: imageJob("look", 1, image)}
+			if _, err := c.root.RegisterJob(t.Context(), req, api.WriteOptions{}); !errors.Is(err, api.ErrForbidden) {
+				t.Errorf("%s: got %v, want %v", image, err, api.ErrForbidden)
+			}
+		}
+
+		// Only the node knows what an interpolated name refers to.
+		j := imageJob("look", 1, "${NOMAD_META_image}")
+		j.Meta = map[string]string{"image": name + "@" + digest}
+		c.runAsRoot(j, 0)
+		c.Eventually(time.Minute, func() error {
+			all, _, err := c.root.JobAllocations(t.Context(), j.ID, api.QueryOptions{})
+			if text := fmt.Sprintf("%+v", all); !strings.Contains(text, "belongs to another namespace") {
+				return fmt.Errorf("got %s: %w", text, err)
+			}
+			return nil
+		})
 	})
 }
 

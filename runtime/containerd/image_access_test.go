@@ -31,6 +31,7 @@ func TestImageAccess(t *testing.T) {
 			"files":          testAllowedImageFiles,
 			"archives":       testArchiveNamesPrivateContent,
 			"omitted layers": testOmittedLayers,
+			"private import": testPrivateImport,
 			"earlier import": testImportedWithoutVerification,
 			"running import": testRunningFromInvalidArchive,
 			"running file":   testRunningFromFileWithoutLayers,

@@ -173,12 +173,15 @@ func newImageInfo(a *cli.App) *cobra.Command {
 }
 
 func writeImage(w io.Writer, v *api.ImageView) error {
-	if err := cli.WriteKeyValues(w,
+	fields := []string{
 		"Names", cli.OrDash(formatImageNames(v.Image)), "Digest", v.Digest, "Size", cli.Bytes(v.Size),
-		"Platforms", strings.Join(v.Platforms, ", "), "Imported", cli.Time(v.CreatedAt), "Source",
-		cli.OrDash(v.Source),
-		"Copies wanted", strconv.Itoa(v.Copies),
-	); err != nil {
+		"Platforms", strings.Join(v.Platforms, ", "), "Imported", cli.Time(v.CreatedAt),
+		"Source", cli.OrDash(v.Source), "Copies wanted", strconv.Itoa(v.Copies),
+	}
+	if v.Private {
+		fields = append(fields, "Only for namespaces", cli.OrDash(strings.Join(v.Namespaces, ", ")))
+	}
+	if err := cli.WriteKeyValues(w, fields...); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "\nNodes")
