@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestEmptyAllowListsWarn(t *testing.T) {
+func TestEmptyAllowListsAreRefused(t *testing.T) {
 	group := func(body string) string {
 		return "job \"j\" {\ngroup \"g\" {\n" + body + "\ntask \"t\" { driver = \"docker\" }\n}\n}"
 	}
@@ -26,7 +26,7 @@ func TestEmptyAllowListsWarn(t *testing.T) {
 			"allow_from is empty"},
 	} {
 		j, diags := Parse(Source{Data: []byte(c.text)}, Inputs{})
-		if j == nil || (len(diags) == 0) != (c.want == "") || !strings.Contains(fmt.Sprintf("%#v", diags), c.want) {
+		if (j != nil) != (c.want == "") || !strings.Contains(fmt.Sprintf("%#v", diags), c.want) {
 			t.Errorf("%s\ngot %#v, want %q", c.text, diags, c.want)
 		}
 	}

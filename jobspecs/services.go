@@ -26,7 +26,7 @@ const (
 // to the checks.
 func (c *collector) services(job *node, groups []*node) {
 	for _, g := range groups {
-		c.warnEmptyAllowLists(g)
+		c.refuseEmptyAllowLists(g)
 		for _, s := range g.all("service") {
 			c.service(s, job, g.label, "")
 		}

@@ -449,12 +449,3 @@ func (t *trial) problems(ctx context.Context) (all []string, err error) {
 	})
 	return all, err
 }
-
-// emptyPolicyIsReported checks that a file with allow_from = [] causes a warning.
-func emptyPolicyIsReported(file *jobgen.Job, warnings string) error {
-	isEmpty := func(g *jobgen.Group) bool { return g.AllowFrom == jobgen.AllowEmpty }
-	if file != nil && slices.ContainsFunc(file.Groups, isEmpty) && !strings.Contains(warnings, "allow_from") {
-		return errors.New("allow_from = [] is accepted without a warning")
-	}
-	return nil
-}

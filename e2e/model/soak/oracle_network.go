@@ -401,7 +401,8 @@ func onlyPublishedPortsAreOpen(ctx context.Context, o *outcome) error {
 			return fmt.Errorf("%s has port %d, want %d", o.describe(l.Process), l.nodePort(), want)
 		}
 		o.ports[l.port.Number], o.ports[l.nodePort()] = true, true
-		if l.port.Published && !l.port.NodeOnly && l.group.AllowFrom != jobgen.AllowOther {
+		admitsOutside := l.group.AllowFrom == "" || l.group.AllowFrom == jobgen.AllowIngress
+		if l.port.Published && !l.port.NodeOnly && admitsOutside {
 			open[nodePort{l.Node, l.nodePort()}] = l
 		}
 	}
@@ -432,7 +433,7 @@ func policyApplies(ctx context.Context, o *outcome) error {
 		i := slices.IndexFunc(o.tasks, func(t runningTask) bool {
 			return t.allocID() != l.allocID() && t.group.Network(t.spec) == "bridge" && o.isAddressable(l, t.Node)
 		})
-		if i < 0 || l.group.AllowFrom == jobgen.AllowEmpty {
+		if i < 0 {
 			continue
 		}
 

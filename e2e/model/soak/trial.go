@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -128,7 +127,7 @@ func (t *trial) takeStep(ctx context.Context) error {
 	}
 
 	step := t.step()
-	file, warnings, err := t.parse(step.File)
+	file, err := t.parse(step.File)
 	if err != nil {
 		return err
 	}
@@ -137,30 +136,29 @@ func (t *trial) takeStep(ctx context.Context) error {
 		resp, err := t.request(ctx, c, w, file)
 		if resp != nil {
 			t.submitted = resp.Version
-			warnings += strings.Join(resp.Warnings, "\n")
 		}
 		return err
 	}); err != nil {
 		return fmt.Errorf("%s: %w", step.Action, err)
 	}
-	return emptyPolicyIsReported(step.File, warnings)
+	return nil
 }
 
-func (t *trial) parse(j *jobgen.Job) (file *state.Job, warnings string, err error) {
+func (t *trial) parse(j *jobgen.Job) (*state.Job, error) {
 	if j == nil {
-		return nil, "", nil
+		return nil, nil
 	}
 
 	file, diags := jobspecs.Parse(jobspecs.Source{Name: j.Name + ".hcl", Data: j.HCL(t.site)}, jobspecs.Inputs{})
 	if diags.HasErrors() {
-		return nil, "", diags
+		return nil, diags
 	}
 
 	copies, err := file.ExpandRegions() // as the CLI does
 	if len(copies) > 0 {
 		file = copies[0]
 	}
-	return file, fmt.Sprint([]jobspecs.Diagnostic(diags)), err
+	return file, err
 }
 
 func (t *trial) request(

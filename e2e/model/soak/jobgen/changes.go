@@ -201,7 +201,7 @@ func addTemplate(e *editor) {
 
 func setAllowFrom(e *editor) {
 	e.group.Mode = "bridge"
-	e.group.AllowFrom = oneOf(e, AllowIngress, AllowOther, AllowEmpty, "")
+	e.group.AllowFrom = oneOf(e, AllowIngress, AllowOther, AllowNone, "")
 }
 
 // publish chooses whether and how a port is published.

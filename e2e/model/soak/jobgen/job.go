@@ -66,7 +66,7 @@ func Unsized(volume string) bool { return strings.HasPrefix(volume, unsizedPrefi
 const (
 	AllowIngress = `["ingress"]`
 	AllowOther   = `["other"]` // a service that does not exist
-	AllowEmpty   = `[]`
+	AllowNone    = `["none"]`
 )
 
 // Update is an update strategy.
