@@ -52,11 +52,7 @@ func (c *blobCache) update(
 // shareImages returns the images that the leader lists for a share. It reads the manifests that this node lacks from
 // other nodes, so that all nodes count the same.
 func (m *Manager) shareImages(ctx context.Context, store imageimport.Store, owner string) ([]imageimport.Image, error) {
-	var all []api.ImageListItem
-	err := m.cfg.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) (err error) {
-		all, _, err = api.All(ctx, peer.Images, api.QueryOptions{})
-		return err
-	})
+	all, err := m.listImages(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -79,6 +75,26 @@ func (m *Manager) shareImages(ctx context.Context, store imageimport.Store, owne
 	}
 	m.blobs.update(known, all)
 	return images, ctx.Err()
+}
+
+func (m *Manager) listImages(ctx context.Context) (all []api.ImageListItem, err error) {
+	err = m.cfg.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) (err error) {
+		all, _, err = api.All(ctx, peer.Images, api.QueryOptions{})
+		return err
+	})
+	return all, err
+}
+
+// importBases returns the digests of the images that the owner of a share may run, and so may build on.
+func (m *Manager) importBases(ctx context.Context, owner string) (map[string]bool, error) {
+	all, err := m.listImages(ctx)
+	isOwner := func(namespace string) bool { return imageimport.Slug(namespace) == owner }
+
+	bases := map[string]bool{}
+	for _, img := range all {
+		bases[img.Digest] = !img.Private || slices.ContainsFunc(img.Namespaces, isOwner)
+	}
+	return bases, err
 }
 
 // completeBlobs sets the blobs of the images that have none, as far as their holders respond.

@@ -25,15 +25,11 @@ func (m *Manager) StoredLayers(
 	if !ok {
 		return answer, nil
 	}
-	byImage, err := store.ImportedBlobs(ctx)
+	stored, err := m.reusableBlobs(ctx, store, share)
 	if err != nil {
 		return nil, m.importError(ctx, err)
 	}
 
-	stored := imageimport.Blobs{}
-	for _, blobs := range byImage {
-		maps.Copy(stored, blobs)
-	}
 	for _, l := range q.Layers {
 		if _, ok := stored[l.Digest]; ok {
 			answer.Stored = append(answer.Stored, l.Digest)
@@ -59,6 +55,25 @@ func (m *Manager) StoredLayers(
 	return answer, m.importError(ctx, err)
 }
 
+// reusableBlobs returns the blobs on this node that an upload may omit. share may be nil.
+func (m *Manager) reusableBlobs(
+	ctx context.Context, store imageimport.Store, share *imageimport.Share,
+) (imageimport.Blobs, error) {
+	byImage, err := store.ImportedBlobs(ctx)
+	var bases map[string]bool
+	if err == nil && share != nil {
+		bases, err = m.importBases(ctx, share.Owner)
+	}
+
+	stored := imageimport.Blobs{}
+	for digest, blobs := range byImage {
+		if share == nil || bases[digest] {
+			maps.Copy(stored, blobs)
+		}
+	}
+	return stored, err
+}
+
 // usage adds up the images that the leader lists for a share.
 func (m *Manager) usage(
 	ctx context.Context, store imageimport.Store, share imageimport.Share,
@@ -80,6 +95,10 @@ func (m *Manager) ImportShared(
 	if err != nil {
 		return nil, m.importError(ctx, err)
 	}
+	bases, err := m.importBases(ctx, share.Owner)
+	if err != nil {
+		return nil, m.importError(ctx, err)
+	}
 
 	unlock := func() {}
 	defer func() { unlock() }()
@@ -95,7 +114,7 @@ func (m *Manager) ImportShared(
 
 	m.addImports(1)
 	defer m.addImports(-1)
-	found, err := store.ImportShared(ctx, archive, req.Name, rules)
+	found, err := store.ImportShared(runtime.WithImportBases(ctx, bases), archive, req.Name, rules)
 	if err != nil {
 		return nil, m.importError(ctx, err)
 	}

@@ -50,7 +50,8 @@ func shareElsewhere(t *testing.T) (m *Manager, digests []string) {
 	for i := range 3 {
 		manifest := store(`{"layers":[{"digest":"base","size":%d},{"digest":"%d","size":%d}]}`, 50<<20, i, 10<<20)
 		digest := store(`{"manifests":[{"digest":%q},{"digest":"other platform"}]}`, manifest)
-		list = append(list, api.ImageListItem{Digest: digest, Size: 60 << 20, Source: "imported by namespace shop"})
+		list = append(list, api.ImageListItem{Digest: digest, Size: 60 << 20, Source: "imported by namespace shop",
+			Private: true, Namespaces: []string{"shop"}})
 		digests = append(digests, digest)
 	}
 
@@ -99,6 +100,15 @@ func TestOnlyAsManyBuildsAsNecessaryMakeRoom(t *testing.T) {
 		}, &imageimport.Share{Owner: "shop", Limit: 100 << 20})
 		if errors.Is(err, api.ErrTooLarge) != (mib == 45) || !slices.Equal(answer.Remove, want) {
 			t.Errorf("%d MiB: got %v and %v, want %v", mib, answer.Remove, err, want)
+		}
+	}
+}
+
+func TestUploadCannotBuildOnOtherNamespace(t *testing.T) {
+	m, digests := shareElsewhere(t)
+	for owner, want := range map[string]bool{"shop": true, "guests": false} {
+		if bases, err := m.importBases(t.Context(), owner); err != nil || bases[digests[0]] != want {
+			t.Errorf("%s: got %v and %v, want %t", owner, bases, err, want)
 		}
 	}
 }

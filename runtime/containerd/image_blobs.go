@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -244,15 +245,17 @@ func (d *Driver) OpenBlob(ctx context.Context, dgst string) (runtime.Blob, error
 type blob struct{ content.ReaderAt }
 
 // imageWithBlob returns the digest of a cached complete image that contains the blob, or "".
-func (d *Driver) imageWithBlob(id digest.Digest) string {
+func (d *Driver) imageWithBlob(id digest.Digest) string { return cmp.Or(d.imagesWithBlob(id)...) }
+
+func (d *Driver) imagesWithBlob(id digest.Digest) (digests []string) {
 	d.imported.mu.Lock()
 	defer d.imported.mu.Unlock()
 	for dgst, w := range d.imported.complete {
 		if _, ok := w.blobs[id]; ok {
-			return dgst
+			digests = append(digests, dgst)
 		}
 	}
-	return ""
+	return digests
 }
 
 // sweepOnce calls sweepImports once per agent process.

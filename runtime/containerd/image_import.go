@@ -51,7 +51,7 @@ func (d *Driver) importImage(ctx context.Context, archive io.Reader, name string
 		}
 		name = ref.Name
 	}
-	if _, err := d.HeldImages(ctx); err != nil { // for imageWithBlob
+	if _, err := d.HeldImages(ctx); err != nil { // for imagesWithBlob
 		return nil, err
 	}
 
@@ -61,7 +61,8 @@ func (d *Driver) importImage(ctx context.Context, archive io.Reader, name string
 		return nil, images.WrapDaemonError(err, "import image")
 	}
 	in := &images.ImportStore{Store: s.ContentStore(), Prefix: id + "-", Rules: rules}
-	in.Public = func(blob digest.Digest) bool { return d.imageWithBlob(blob) != "" }
+	isBase := func(image string) bool { return rules == nil || runtime.IsImportBase(ctx, image) }
+	in.Public = func(blob digest.Digest) bool { return slices.ContainsFunc(d.imagesWithBlob(blob), isBase) }
 	found, err := d.importArchive(ctx, s, in, archive, name)
 	// Remove unreferenced content immediately, because an import is never resumed.
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"github.com/drover-io/drover/api/imageimport"
+	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
@@ -87,12 +88,18 @@ func testOmittedLayers(t *testing.T, h *host) {
 	private, _ := twoPrivateLayers(t)
 	tryImage(t, d, private.name(), bankLogin)
 	own, l := smallImage(t, t.Name(), ""), newLayout(t)
-	valueOf(d.ImportImage(ctx, bytes.NewReader(l.tar(l.add(own, false))), "a:1"))
+	base := valueOf(d.ImportImage(ctx, bytes.NewReader(l.tar(l.add(own, false))), "a:1"))[0]
 
 	changed := valueOf(mutate.Config(own, v1.Config{Cmd: []string{"changed"}}))
 	l = newLayout(t)
-	upload := omitting(t, l.tar(l.add(changed, true)), manifestOf(t, own).Layers[0].Digest.String())
-	img := valueOf(d.ImportShared(ctx, upload, "drover.local/shop/a:2", rulesOf("shop", 1<<20)))[0]
+	archive, layer := l.tar(l.add(changed, true)), manifestOf(t, own).Layers[0].Digest.String()
+	_, err := d.ImportShared(ctx, omitting(t, archive, layer), "drover.local/bank/a:2", rulesOf("bank", 1<<20))
+	if !errors.Is(err, imageimport.ErrLayerMissing) {
+		t.Errorf("omit the layer of another namespace: got %v, want %v", err, imageimport.ErrLayerMissing)
+	}
+
+	ctx = runtime.WithImportBases(ctx, map[string]bool{base.Digest: true})
+	img := valueOf(d.ImportShared(ctx, omitting(t, archive, layer), "drover.local/shop/a:2", rulesOf("shop", 1<<20)))[0]
 	tryImage(t, d, "drover.local/shop/a:2@"+img.Digest, shopAllowed)
 
 	manifest := manifestOf(t, private.img)

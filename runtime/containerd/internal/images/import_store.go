@@ -22,7 +22,7 @@ import (
 type ImportStore struct {
 	content.Store
 	Prefix string
-	Public func(digest.Digest) bool // optional; reports whether every tenant may already use a blob
+	Public func(digest.Digest) bool // optional; reports whether the importer may already use a blob
 	Rules  *imageimport.Rules       // nil unless the import goes into a share
 
 	delivered Delivery
