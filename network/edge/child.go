@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/ingress/proxy"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/regions"
 	"github.com/drover-io/drover/regions/gateway"
 	"github.com/drover-io/drover/state"
@@ -31,14 +31,7 @@ import (
 const Command = "edge"
 
 // processName is the name that process listings show.
-const processName = "drover-edge"
-
-// The file descriptors that the edge inherits from the agent.
-const (
-	controlFD = 3 + iota // the control socket, on which agents connect
-	dirFD                // the directory of the control socket
-	accessFD             // the access log
-)
+const processName = "drover-" + Command
 
 const (
 	socketCheckInterval = 500 * time.Millisecond // how often the edge checks its socket file
@@ -75,20 +68,18 @@ type childStatus struct {
 // Main runs the edge process and returns its exit code. args are the arguments after Command: the path of the machine's
 // resolv.conf, and the address of the DNS server.
 func Main(args []string) int {
-	control, err := net.FileListener(os.NewFile(controlFD, "control"))
-	agents, ok := control.(*net.UnixListener)
-	if err != nil || !ok || len(args) != 2 {
-		fmt.Fprintln(os.Stderr,
-			"drover edge serves DNS and ingress traffic; the agent starts it automatically")
+	inherited, err := daemon.Inherit(Command)
+	if errors.Is(err, daemon.ErrNoAgent) || len(args) != 2 {
+		fmt.Fprintln(os.Stderr, "drover edge serves DNS and ingress traffic;", daemon.ErrNoAgent)
 		return 1
 	}
-	// A process started from /proc/self/exe would be named "exe". A failure is harmless.
-	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0)
-	// This works only in release builds, which do not link libc. The edge executes no programs anyway.
-	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0)
+
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	if err := runChild(ctx, agents, args[0], args[1]); err != nil {
+	if err == nil {
+		err = runChild(ctx, inherited, args[0], args[1])
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, time.Now().UTC().Format(time.RFC3339), err)
 		return 1
 	}
@@ -112,34 +103,14 @@ type child struct {
 	status    childStatus
 }
 
-var (
-	errReplaced   = errors.New("another edge process has taken over")
-	errOrphaned   = errors.New("the agent exited before it had activated this edge process")
-	errDirRemoved = errors.New("the agent's directory was removed")
-)
-
-func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr string) error {
-	creator, err := unix.GetsockoptUcred(controlFD, unix.SOL_SOCKET, unix.SO_PEERCRED)
-	if err != nil {
-		return fmt.Errorf("find the agent's process: %w", err)
-	}
-	// Listen again, so that SO_PEERCRED gives agents the PID of this process.
-	if err := unix.Listen(controlFD, unix.SOMAXCONN); err != nil {
-		return fmt.Errorf("listen for agents: %w", err)
-	}
-	socket, err := findSocketFile(os.NewFile(dirFD, "directory"))
-	if err != nil {
-		return err
-	}
-	if os.Getppid() != int(creator.Pid) {
-		return errOrphaned // the file may be the one that the next agent created for another edge
-	}
+func runChild(ctx context.Context, inherited *daemon.Child, resolvConf, addr string) error {
+	agents := inherited.Agents
 	dnsAddr, err := netip.ParseAddr(addr)
 	if err != nil {
 		return err
 	}
 	c := &child{agents: map[*net.UnixConn]bool{}, panics: panics.NewRecorder(slog.Error, "dns", "edge")}
-	if c.proxy, err = proxy.New(os.NewFile(accessFD, "access log")); err != nil {
+	if c.proxy, err = proxy.New(os.NewFile(daemon.ExtraFD, "access log")); err != nil {
 		return err
 	}
 	c.gateway = gateway.New(c.panics)
@@ -155,7 +126,7 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 	c.listeners = newListenerSet(ctx, g, c.server, c.proxy)
 	c.listeners.gateway = c.gateway
 	g.Go(func() error { return c.closeTunnels(ctx) })
-	g.Go(func() error { return c.watchSocketFile(ctx, socket, int(creator.Pid)) })
+	g.Go(func() error { return c.watchSocketFile(ctx, inherited.Socket, inherited.AgentPID) })
 	g.Go(func() error { return c.reportWaiting(ctx) })
 	g.Go(func() error { return c.reportConditions(ctx) })
 	g.Go(func() error {
@@ -179,7 +150,7 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 			})
 		}
 	})
-	if err := g.Wait(); !errors.Is(err, errReplaced) && !errors.Is(err, errDirRemoved) {
+	if err := g.Wait(); !errors.Is(err, daemon.ErrReplaced) && !errors.Is(err, daemon.ErrDirRemoved) {
 		return err
 	}
 	return nil
@@ -190,6 +161,12 @@ func ignoreClosed(err error) error {
 		return nil
 	}
 	return err
+}
+
+// socketFile is implemented by daemon.SocketFile.
+type socketFile interface {
+	Active() bool
+	InactiveReason() error
 }
 
 // watchSocketFile returns an error, which stops the process, when this edge has been replaced or removed or is not
@@ -205,9 +182,9 @@ func (c *child) watchSocketFile(ctx context.Context, socket socketFile, agentPID
 		case <-t.C:
 		}
 		orphaned := os.Getppid() != agentPID // read first, because the agent may activate the edge and then die
-		active := socket.active()
+		active := socket.Active()
 		if orphaned && !active && !wasActive {
-			return socket.inactiveReason()
+			return socket.InactiveReason()
 		}
 		c.mu.Lock()
 		if active || len(c.agents) > 0 && !wasActive {
@@ -219,7 +196,7 @@ func (c *child) watchSocketFile(ctx context.Context, socket socketFile, agentPID
 		}
 		c.mu.Unlock()
 		if !active && (wasActive || time.Since(since) > limit) {
-			return socket.inactiveReason()
+			return socket.InactiveReason()
 		}
 		wasActive = wasActive || active
 	}

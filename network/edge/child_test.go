@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/regions/gateway"
 )
 
@@ -26,10 +27,11 @@ func TestSocketsBelongToTheirMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer agents.Close()
-	l, err := dial(path, os.Getpid())
+	process, err := daemon.Dial(path, os.Getpid())
 	if err != nil {
 		t.Fatal(err)
 	}
+	l := newControlConn(process)
 	d := listenAddr{"tcp", netip.MustParseAddrPort("127.80.0.15:80")}
 	f, err := d.open()
 	if err != nil {

@@ -9,14 +9,14 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
+	"github.com/drover-io/drover/network/daemon"
 )
 
 // controlConn is the agent's connection to an edge.
 type controlConn struct {
-	conn    *net.UnixConn
-	pid     int
-	pidfd   int // a pidfd, because the PID may be reused
+	process *daemon.Conn
+	conn    *net.UnixConn // process.Socket
+	pid     int           // process.PID
 	decoder *json.Decoder
 	sent    View
 	sockets map[listenAddr]bool // the sockets that the edge has
@@ -31,49 +31,9 @@ type controlConn struct {
 	responses int
 }
 
-func dial(path string, pid int) (*controlConn, error) {
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Net: "unix", Name: path})
-	if err != nil {
-		return nil, err
-	}
-	c := &controlConn{conn: conn, pid: pid, pidfd: -1, decoder: json.NewDecoder(conn), sockets: map[listenAddr]bool{},
-		awaiting: true}
-	if pid == 0 {
-		c.pid, err = peerPID(conn)
-	}
-	if err == nil {
-		c.pidfd, err = unix.PidfdOpen(c.pid, 0)
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("identify the process that listens at %s: %w", path, err), c.Close())
-	}
-	return c, nil
-}
-
-// peerPID returns the PID of the process that listens at the other end.
-func peerPID(conn *net.UnixConn) (pid int, err error) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var cred *unix.Ucred
-	var credErr error
-	if err := raw.Control(func(fd uintptr) {
-		cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-	}); err != nil {
-		return 0, err
-	}
-	if credErr != nil {
-		return 0, credErr
-	}
-	return int(cred.Pid), nil
-}
-
-// runsBinary reports whether the edge is running the given executable.
-func (c *controlConn) runsBinary(exe string) bool {
-	want, err := os.Stat(exe)
-	running, runningErr := os.Stat(fmt.Sprintf("/proc/%d/exe", c.pid))
-	return err == nil && runningErr == nil && os.SameFile(want, running)
+func newControlConn(process *daemon.Conn) *controlConn {
+	return &controlConn{process: process, conn: process.Socket, pid: process.PID,
+		decoder: json.NewDecoder(process.Socket), sockets: map[listenAddr]bool{}, awaiting: true}
 }
 
 // sendUpdate sends the changes since the last update, and the sockets that the edge should have. The edge must respond
@@ -146,31 +106,20 @@ func (c *controlConn) pending() (waiting bool, responses int) {
 	return c.awaiting || c.writing, c.responses
 }
 
-// mapError returns errHung instead of a connection error that the watchdog has caused.
+// mapError returns daemon.ErrHung instead of a connection error that the watchdog has caused.
 func (c *controlConn) mapError(err error) error {
 	if err != nil && c.hung.Load() {
-		return errHung
+		return daemon.ErrHung
 	}
 	return err
 }
 
-func (c *controlConn) signalKill() error {
-	if err := unix.PidfdSendSignal(c.pidfd, unix.SIGKILL, nil, 0); !errors.Is(err, unix.ESRCH) {
-		return err
-	}
-	return nil
-}
-
-func (c *controlConn) kill() error { return errors.Join(c.signalKill(), c.Close()) }
+func (c *controlConn) kill() error { return errors.Join(c.process.Kill(), c.Close()) }
 
 // Close closes the connection and leaves the edge running.
 func (c *controlConn) Close() error {
 	if c.stopWatchdog != nil {
 		c.stopWatchdog()
 	}
-	if c.pidfd >= 0 {
-		_ = unix.Close(c.pidfd)
-		c.pidfd = -1
-	}
-	return ignoreClosed(c.conn.Close())
+	return c.process.Close()
 }

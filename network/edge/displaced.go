@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/network/hostports"
 )
 
@@ -49,8 +50,8 @@ func (p *Process) killDisplaced(ctx context.Context) {
 
 // isDisplaced reports whether a process is an edge that has another directory open at the path of this agent's.
 func (p *Process) isDisplaced(x hostports.Process) bool {
-	fd := fmt.Sprintf("/proc/%d/fd/%d", x.PID, dirFD)
-	if path, err := os.Readlink(fd); err != nil || x.Name != processName || path != currentPath(p.dir) {
+	fd := fmt.Sprintf("/proc/%d/fd/%d", x.PID, daemon.DirFD)
+	if path, err := os.Readlink(fd); err != nil || x.Name != processName || path != daemon.CurrentPath(p.dir) {
 		return false
 	}
 

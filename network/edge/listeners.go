@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/ingress/proxy"
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/regions/gateway"
 )
 
@@ -41,7 +42,7 @@ func newListenerSet(ctx context.Context, g *errgroup.Group, dnsServer *server, p
 	g.Go(func() error {
 		<-ctx.Done()
 		timeout := stopDrainTimeout
-		if errors.Is(context.Cause(ctx), errReplaced) {
+		if errors.Is(context.Cause(ctx), daemon.ErrReplaced) {
 			timeout = replacedDrainTimeout
 		}
 		defer time.AfterFunc(timeout, s.stopDrain).Stop()

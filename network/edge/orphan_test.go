@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/network/daemon"
 )
 
 // TestOrphanDoesNotStart checks that an edge does not claim a control socket that its parent did not create.
@@ -32,24 +34,23 @@ func TestOrphanDoesNotStart(t *testing.T) {
 	})
 
 	n.waitFor("the edge exits", func() error {
-		if log, _ := os.ReadFile(p.logFile()); !strings.Contains(string(log), errOrphaned.Error()) {
+		if log, _ := os.ReadFile(p.logFile()); !strings.Contains(string(log), daemon.ErrOrphaned.Error()) {
 			return errors.New("it has not logged the reason")
 		}
 		return nil
 	})
 }
 
+type inactiveSocket struct{}
+
+func (inactiveSocket) Active() bool          { return false }
+func (inactiveSocket) InactiveReason() error { return daemon.ErrDirRemoved }
+
 // TestOrphanExits checks that an edge does not wait for its activation by an agent that has died.
 func TestOrphanExits(t *testing.T) {
-	dir, err := os.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dir.Close()
-
 	ctx, cancel := context.WithTimeout(t.Context(), firstConnectTimeout/2)
 	defer cancel()
-	if err := new(child).watchSocketFile(ctx, socketFile{dir: dir}, os.Getpid()); err == nil {
+	if err := new(child).watchSocketFile(ctx, inactiveSocket{}, os.Getpid()); err == nil {
 		t.Error("the edge kept waiting")
 	}
 }

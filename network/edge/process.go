@@ -7,19 +7,16 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/ingress/proxy"
-	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/network/hostports"
 	"github.com/drover-io/drover/state"
 )
@@ -31,7 +28,6 @@ const (
 	statusInterval = 2 * time.Second
 	// A failed edge is restarted almost immediately, and with exponential backoff if it keeps failing.
 	minRestartDelay, maxRestartDelay = 50 * time.Millisecond, 10 * time.Second
-	maxLogSize                       = 1 << 20
 )
 
 // Config configures an edge process.
@@ -157,7 +153,7 @@ func (p *Process) supervise(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if ctl != nil && !ctl.runsBinary(p.cfg.Exe) {
+	if ctl != nil && !ctl.process.RunsBinary(p.cfg.Exe) {
 		p.cfg.Log.Info("drover edge is running another version; replacing it", "process", ctl.pid)
 		err = ctl.Close() // the old edge exits when the new one is activated
 		ctl = nil
@@ -173,34 +169,32 @@ func (p *Process) supervise(ctx context.Context) error {
 	return p.streamUpdates(ctx, ctl)
 }
 
-// openDir creates and opens the directory. The edge's user must be able to stat the control socket in it. The parent
-// directory keeps other users out.
-func (p *Process) openDir() error {
-	err := errors.Join(os.MkdirAll(p.cfg.Dir, 0o711), os.Chmod(p.cfg.Dir, 0o711))
-	if err == nil {
-		p.dir, err = os.Open(p.cfg.Dir)
-	}
+// daemon describes the edge to package daemon.
+func (p *Process) daemon() daemon.Config {
+	return daemon.Config{Command: Command, Exe: p.cfg.Exe, Dir: p.cfg.Dir, User: p.cfg.User}
+}
+
+func (p *Process) openDir() (err error) {
+	p.dir, err = p.daemon().OpenDir()
 	return err
 }
 
 // findRunning connects to the active edge. It returns nil if none is running.
 func (p *Process) findRunning(ctx context.Context) (*controlConn, error) {
-	ctl, err := p.connect(ctx, socketName, 0)
-	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) {
-		return nil, nil
+	process, err := p.daemon().DialActive(p.dir)
+	if process == nil {
+		return nil, err
 	}
+	ctl, err := p.greet(ctx, process)
 	if err == nil {
 		ctl.adopted = true
 	}
 	return ctl, err
 }
 
-// connect connects to an edge and adopts its sockets. If pid is 0, it is taken from the connection.
-func (p *Process) connect(ctx context.Context, name string, pid int) (*controlConn, error) {
-	ctl, err := dial(procPath(p.dir, name), pid)
-	if err != nil {
-		return nil, err
-	}
+// greet starts to watch an edge, and adopts its sockets.
+func (p *Process) greet(ctx context.Context, process *daemon.Conn) (*controlConn, error) {
+	ctl := newControlConn(process)
 	watched, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() { p.runWatchdog(watched, ctl) })
@@ -229,7 +223,7 @@ func (p *Process) currentView() View {
 	return *p.view
 }
 
-func (p *Process) logFile() string { return filepath.Join(p.cfg.Dir, "edge.log") }
+func (p *Process) logFile() string { return p.daemon().LogFile() }
 
 // start starts an edge, and activates it once it has responded.
 func (p *Process) start(ctx context.Context) (*controlConn, error) {
@@ -241,7 +235,11 @@ func (p *Process) start(ctx context.Context) (*controlConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctl, err := p.connect(ctx, nextSocketName, pid)
+	process, err := p.daemon().DialNext(p.dir, pid)
+	if err != nil {
+		return nil, err
+	}
+	ctl, err := p.greet(ctx, process)
 	if err != nil {
 		return nil, err
 	}
@@ -252,7 +250,7 @@ func (p *Process) start(ctx context.Context) (*controlConn, error) {
 		}
 	}
 	if err == nil {
-		err = activateNext(p.dir)
+		err = p.daemon().Activate()
 	}
 	if err != nil {
 		return nil, errors.Join(err, ctl.kill())
@@ -262,58 +260,21 @@ func (p *Process) start(ctx context.Context) (*controlConn, error) {
 
 // launch starts the process.
 func (p *Process) launch() (pid int, err error) {
-	agents, err := listenNext(p.dir)
-	if err != nil {
-		return 0, err
-	}
-	defer agents.Close()
-	control, err := duplicate(agents)
-	if err != nil {
-		return 0, err
-	}
-	defer control.Close()
-	p.rotateLog()
-	log, err := os.OpenFile(p.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return 0, err
-	}
-	defer log.Close()
 	access, err := p.openAccessLog()
 	if err != nil {
 		return 0, err
 	}
 	defer access.Close()
-	cmd := p.command(p.cfg.ResolvConf, p.cfg.Addr.Addr().String())
-	cmd.Stdout = log
-	cmd.Stderr = log
-	cmd.ExtraFiles = []*os.File{control, p.dir, access}
-	if err := cmd.Start(); err != nil {
+
+	if pid, err = p.daemon().Launch(p.dir, access, p.cfg.ResolvConf, p.cfg.Addr.Addr().String()); err != nil {
 		return 0, err
 	}
-	p.cfg.Log.Info("started drover edge, which serves DNS and ingress traffic", "process", cmd.Process.Pid)
-	go func() { _ = cmd.Wait() }() // ends when the edge or the agent exits
-	return cmd.Process.Pid, nil
-}
-
-// command returns a command that runs the edge as its user.
-func (p *Process) command(args ...string) *exec.Cmd {
-	cmd := exec.Command(p.cfg.Exe, append([]string{Command}, args...)...)
-	cmd.Args[0] = "drover"
-	cmd.Dir = "/"
-	cmd.Env = []string{}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if p.cfg.User != 0 {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: p.cfg.User, Gid: p.cfg.User}
-	}
-	return cmd
+	p.cfg.Log.Info("started drover edge, which serves DNS and ingress traffic", "process", pid)
+	return pid, nil
 }
 
 func (p *Process) openAccessLog() (*os.File, error) {
 	return os.OpenFile(cmp.Or(p.cfg.Access, os.DevNull), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-}
-
-func (p *Process) rotateLog() {
-	_ = atomicfile.RotateLog(p.logFile(), maxLogSize) // the agent reports a failing disk
 }
 
 // streamUpdates sends each new view to the edge and reads its responses, until ctx is canceled or the edge exits.
@@ -323,7 +284,7 @@ func (p *Process) streamUpdates(ctx context.Context, ctl *controlConn) error {
 	g.Go(func() error {
 		for {
 			s, err := ctl.readStatus()
-			if errors.Is(err, errHung) {
+			if errors.Is(err, daemon.ErrHung) {
 				return fmt.Errorf("drover edge (process %d) hung and was replaced; its log is %s", ctl.pid,
 					p.logFile())
 			}
@@ -348,7 +309,7 @@ func (p *Process) streamUpdates(ctx context.Context, ctl *controlConn) error {
 				wantCounts = false
 			case <-t.C:
 				wantCounts = true
-				p.rotateLog()
+				p.daemon().RotateLog()
 			}
 		}
 	})
@@ -357,7 +318,7 @@ func (p *Process) streamUpdates(ctx context.Context, ctl *controlConn) error {
 
 // Stop makes the edge exit, which leaves this node without DNS. It must not be called before Run has returned.
 func (p *Process) Stop() error {
-	if err := os.Remove(filepath.Join(p.cfg.Dir, socketName)); err != nil && !os.IsNotExist(err) {
+	if err := os.Remove(p.daemon().SocketFile()); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("stop drover edge: %w", err)
 	}
 	return nil
@@ -366,6 +327,6 @@ func (p *Process) Stop() error {
 // Placed reports whether the control socket exists, which means that an edge was started and Stop has not been called
 // since.
 func (p *Process) Placed() bool {
-	_, err := os.Lstat(filepath.Join(p.cfg.Dir, socketName))
+	_, err := os.Lstat(p.daemon().SocketFile())
 	return err == nil
 }

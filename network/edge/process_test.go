@@ -22,6 +22,7 @@ import (
 
 	"github.com/drover-io/drover/internal/testing/speed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/state"
 )
 
@@ -123,12 +124,12 @@ func (n *node) pid() int {
 		return 0
 	}
 	defer dir.Close()
-	conn, err := dial(procPath(dir, socketName), 0)
-	if err != nil {
+	conn, err := daemon.Config{Command: Command}.DialActive(dir)
+	if err != nil || conn == nil {
 		return 0
 	}
 	defer conn.Close()
-	return conn.pid
+	return conn.PID
 }
 
 func alive(pid int, want bool) error {

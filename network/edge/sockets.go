@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/state/entrypoint"
 )
 
@@ -65,7 +66,7 @@ func (a listenAddr) open() (*os.File, error) {
 		}
 		conn, closer = tcp.(*net.TCPListener), tcp
 	}
-	f, err := duplicate(conn)
+	f, err := daemon.Duplicate(conn)
 	return f, errors.Join(err, closer.Close())
 }
 
@@ -82,23 +83,6 @@ func addLoopbackAddr(addr netip.Addr) error {
 		return fmt.Errorf("add the address %s to the loopback link: %w", addr, err)
 	}
 	return nil
-}
-
-// duplicate returns a new descriptor for a socket. It avoids conn.File, which would put the socket into blocking mode
-// for every process that shares it.
-func duplicate(conn syscall.Conn) (*os.File, error) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	fd, dupErr := -1, error(nil)
-	if err := raw.Control(func(s uintptr) { fd, dupErr = unix.FcntlInt(s, unix.F_DUPFD_CLOEXEC, 0) }); err != nil {
-		return nil, err
-	}
-	if dupErr != nil {
-		return nil, fmt.Errorf("duplicate a socket: %w", dupErr)
-	}
-	return os.NewFile(uintptr(fd), "socket"), nil
 }
 
 // socketAddr returns the address of a socket. It queries the kernel, because the edge that sent the socket is not

@@ -38,7 +38,7 @@ func (p *Process) standBy(ctx context.Context) {
 
 // canLaunch reports whether the edge's user can execute the binary.
 func (p *Process) canLaunch() bool {
-	cmd := p.command("probe")
+	cmd := p.daemon().Cmd("probe")
 	if cmd.Start() != nil {
 		return false
 	}

@@ -77,7 +77,7 @@ func TestMonitoringBeforeFirstUse(t *testing.T) {
 
 	p.Tell(View{Table: testTable()})
 	n.waitFor("the edge is active", func() error {
-		_, err := os.Stat(filepath.Join(n.cfg.Dir, socketName))
+		_, err := os.Stat(filepath.Join(n.cfg.Dir, "edge.sock"))
 		return err
 	})
 	if after := fmt.Sprint(p.Panics(), p.RejectedConns()); before != after {

@@ -23,6 +23,7 @@ import (
 	"github.com/drover-io/drover/ingress"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -37,7 +38,7 @@ const (
 	resolverTimeout = 30 * time.Second
 	// portReleaseTimeout limits how long an allocation waits for the edge process to release a port. It is long enough
 	// to detect a hung process.
-	portReleaseTimeout = edge.ResponseLimit + 15*time.Second
+	portReleaseTimeout = daemon.ResponseLimit + 15*time.Second
 )
 
 // Edge manages the edge process, which serves DNS and ingress. It keeps the process supplied with the service table,
