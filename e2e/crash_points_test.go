@@ -93,7 +93,7 @@ func TestCrashPoints(t *testing.T) {
 func newCrashScenario(t *testing.T) *crashScenario {
 	s := &crashScenario{dir: t.TempDir()}
 	runc := filepath.Join(s.dir, "runc")
-	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, ServersOnly: true, NoWireGuardGo: true,
+	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, ServersOnly: true,
 		Driver: testbed.DriverContainerd, Config: fmt.Sprintf("drivers {\ncontainerd {\nrunc = %q\n}\n}", runc),
 		Prepare: func(n *testbed.Node) error {
 			if n.Server {

@@ -50,7 +50,7 @@ func newDataCluster(t *testing.T, servers, workers int) *dataCluster {
 	need.Program(t, "sqlite3")
 
 	bed := newCluster(t, testbed.Options{Servers: servers, Clients: workers, ServersOnly: workers > 0,
-		Driver: testbed.DriverContainerd, NoWireGuardGo: true, Config: postgres.AgentConfig(4096)})
+		Driver: testbed.DriverContainerd, Config: postgres.AgentConfig(4096)})
 	c := &dataCluster{Testbed: bed, via: bed.Nodes[0]}
 
 	sqlite, err := exec.LookPath("sqlite3")

@@ -37,7 +37,7 @@ func tapEncrypted(t *testing.T, bed *testbed.Testbed) *testbed.Tap {
 func wantOnlyEncrypted(t *testing.T, tap *testbed.Tap) {
 	t.Helper()
 	if tap == nil {
-		t.Skip("encryption needs the kernel's WireGuard, or wireguard-go and /dev/net/tun")
+		t.Skip("encryption needs the kernel's WireGuard, or /dev/net/tun")
 	}
 	if encrypted, plaintext, err := tap.Packets(); err != nil || encrypted == 0 || plaintext > 0 {
 		t.Errorf("%d encrypted and %d unencrypted packets crossed the bridge, %v: %q", encrypted, plaintext, err,
@@ -124,16 +124,14 @@ func (s *encryptionScenario) linkLost(t *testing.T) {
 			return netlink.LinkDel(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: testbed.WireGuardLink}})
 		})
 	}
-	s.bed.NoWireGuardGo = true
 	s.restartAgent(t, func(n *testbed.Node) error {
 		return errors.Join(remove(), testbed.InNetNS(n.NetNS(), func() error { return netlink.LinkAdd(other) }))
 	})
-	s.bed.NoWireGuardGo = false
 	s.waitHealth(t, false, "Node m2 can no longer encrypt")
 	if s.checkReachable(t.Context()) == nil {
 		t.Error("the allocations reach each other without WireGuard")
 	}
-	must(t, errors.Join(remove(), n.StartWireGuard()))
+	must(t, remove())
 	s.connected(t)
 }
 

@@ -149,7 +149,7 @@ func nodeResources(n *testbed.Node) map[string]bool {
 		if name == "drover join" {
 			name = "drover up" // the same agent after a restart
 		}
-		if name != "drover edge" { // starts on demand and keeps running for later allocations
+		if name != "drover edge" && name != "drover tunnel" { // they start on demand, and keep running
 			out["process "+name] = true
 		}
 	}

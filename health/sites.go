@@ -154,8 +154,7 @@ func noWireGuardProblem(nodes []*state.Node) state.Problem {
 	plain := slices.DeleteFunc(slices.Clone(nodes), (*state.Node).Encrypts)
 	return state.Problem{
 		What: "traffic is blocked", Suggestions: []state.Suggested{suggestSiteList()},
-		Why: "Traffic between sites requires WireGuard. " + describeUnencrypted(plain) +
-			" Without the kernel module, run `wireguard-go drover1` before the agent starts.",
+		Why: "Traffic between sites requires WireGuard. " + describeUnencrypted(plain),
 	}
 }
 

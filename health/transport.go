@@ -62,7 +62,7 @@ func (o *overview) checkEncryption(nodes []*state.Node) {
 			p.What = "traffic is encrypted only between sites"
 		}
 		p.Suggestions = []state.Suggested{{Text: "Enable encryption", Command: setNetworkCommand +
-			" --encryption preferred"}}
+			" --encryption required"}}
 		o.warn(p)
 	case state.EncryptionRequired:
 		p.What = "traffic is blocked on " + links + ", because encryption is required"

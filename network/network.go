@@ -33,13 +33,16 @@ type Config struct {
 	MTU    int          // the MTU of the link that has HostIP
 	Routed bool         // the underlying network routes pod addresses, so there is no overlay
 	// KeyFile holds the node's WireGuard private key, which is generated if it is missing. Traffic to pods on other
-	// nodes is encrypted with it. It is empty in an open cluster, whose agents do not authenticate each other.
-	KeyFile string
-	Dir     string          // where network namespaces are mounted, one file per allocation
-	Pods    []Pod           // the pods that already exist on this machine
-	Table   *state.NetTable // the last table that the node received; may be nil
-	Log     hclog.Logger
-	Event   func(kind, message string) // emits a node event
+	// nodes is encrypted with it.
+	KeyFile     string
+	TunnelDir   string // for the process that encrypts if the kernel cannot; see tunnel.Config
+	OpenCluster bool   // the agents do not authenticate each other, so those before level 8 do not encrypt
+
+	Dir   string          // where network namespaces are mounted, one file per allocation
+	Pods  []Pod           // the pods that already exist on this machine
+	Table *state.NetTable // the last table that the node received; may be nil
+	Log   hclog.Logger
+	Event func(kind, message string) // emits a node event
 
 	AgentPorts []int  // ports that are never redirected
 	Busy       func() // called when BusyPorts, Condition or Transport changes; must not block; may be nil
@@ -59,6 +62,7 @@ type Config struct {
 	JoinRoutes []site.Route
 
 	policy            policy
+	awaitsUpgrade     bool                    // see awaitsUpgrade
 	silent            map[netip.AddrPort]bool // see Network.withSilent
 	testWireguardLink string                  // overrides the name of the WireGuard link in tests
 }
@@ -128,6 +132,7 @@ func Open(cfg Config) (*Network, error) {
 	n.dial, n.suspects = DialHalfOpen, map[netip.AddrPort]*suspect{}
 	n.table = n.table.SeenFrom(cfg.Number)
 	n.cfg.policy = policyOf(n.table, cfg.Number)
+	n.cfg.awaitsUpgrade = awaitsUpgrade(cfg.Table, n.cfg.policy)
 	for _, p := range cfg.Pods {
 		n.pods[p.AllocID] = p
 	}

@@ -56,6 +56,7 @@ func desiredPeerRoutes(cfg Config, table *state.NetTable, canEncrypt bool) map[n
 
 // syncPeerRoutes updates the routes to other nodes to match the table. n.mu must be held.
 func (n *Network) syncPeerRoutes() error {
+	n.ensureTunnel()
 	if n.peerRoutes == nil {
 		installed, err := n.openOverlay()
 		if err != nil {

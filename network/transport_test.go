@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/speed"
+	"github.com/drover-io/drover/network/tunnel"
 	"github.com/drover-io/drover/state"
 )
 
@@ -64,26 +65,32 @@ func (m *machine) reopen(t testing.TB, table *state.NetTable, change func(*Confi
 	})
 }
 
-// encrypt enables WireGuard on the machines, and returns the table with their keys.
+// encrypt enables WireGuard on the machines, and returns the table with their keys. They use tunnels on every kernel.
 func encrypt(t testing.TB, all []*machine) *state.NetTable {
 	t.Helper()
-	if unix.Access("/dev/net/tun", unix.W_OK) != nil || unix.Access("/var/run", unix.W_OK) != nil {
-		need.Missing(t, "root and /dev/net/tun for WireGuard's link and control socket")
-	}
-
 	table := *all[0].table
 	table.Nodes = slices.Clone(table.Nodes)
 	for i, m := range all {
-		// unique on the host, which has the sockets; matches isDroverLink
-		name := fmt.Sprintf("dr%d-%d", os.Getpid(), i)
-		m.in(t, func() error { return startUserspaceWireguard(t, m.ns, name) })
-		m.reopen(t, m.table, func(c *Config) {
-			c.testWireguardLink, c.KeyFile = name, filepath.Join(t.TempDir(), "key")
-		})
+		m.prepareTunnel(t)
+		m.reopen(t, m.table, withKey(t))
 		table.Nodes[i].Key = m.PublicKey()
 	}
 	setTableOnAll(t, all, &table)
 	return &table
+}
+
+func (m *machine) prepareTunnel(t testing.TB) {
+	t.Helper()
+	if unix.Access("/dev/net/tun", unix.W_OK) != nil {
+		need.Missing(t, "/dev/net/tun for WireGuard's link")
+	}
+	m.in(t, func() error { return tunnel.AddLink(wireguardLink) })
+}
+
+// withKey gives a machine the files that it needs to encrypt.
+func withKey(t testing.TB) func(*Config) {
+	dir := t.TempDir()
+	return func(c *Config) { c.KeyFile, c.TunnelDir = filepath.Join(dir, "key"), filepath.Join(dir, "tunnel") }
 }
 
 // delivered sends a datagram between the pods of two machines. It reports whether that arrived, and whether it could
@@ -167,10 +174,9 @@ func TestNoFallbackToPlaintext(t *testing.T) {
 		t.Error(err)
 	}
 
-	name := m.cfg.testWireguardLink
+	const name = wireguardLink
 	m.in(t, func() error { // a link of another kind takes the name, so that no kernel can create it again
 		return errors.Join(netlink.LinkDel(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: name}}),
-			os.Remove("/var/run/wireguard/"+name+".sock"),
 			netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}}),
 			netlink.RouteDel(&netlink.Route{Dst: prefixToIPNet(m.cfg.Range)}))
 	})
@@ -213,7 +219,7 @@ func TestRequiredEncryptionBlocksPlaintext(t *testing.T) {
 			all := lanWithTransport(t, routed, 1500, 1500)
 			addPods(t, all)
 			if arrived, readable := delivered(t, all, 1, 0); !arrived || !readable {
-				t.Errorf("by default: arrived: %t, readable: %t", arrived, readable)
+				t.Errorf("with the old default: arrived: %t, readable: %t", arrived, readable)
 			}
 			required := *all[0].table
 			required.Settings.Encryption = state.EncryptionRequired

@@ -17,6 +17,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/drover-io/drover/network/tunnel"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,7 +31,7 @@ const (
 	wireguardRetryInterval = 2 * time.Second
 )
 
-var errNoWireGuard = errors.New("the kernel does not support WireGuard: install the wireguard module")
+var errNoWireGuard = errors.New("the kernel does not support WireGuard")
 
 // encryption is the state of the node's encryption. It is guarded by Network.mu.
 type encryption struct {
@@ -42,9 +43,16 @@ type encryption struct {
 	remapper    remapper
 }
 
+// wireguardClient configures a WireGuard link. It is a *tunnel.Process if the kernel lacks WireGuard.
+type wireguardClient interface {
+	Device(name string) (*wgtypes.Device, error)
+	ConfigureDevice(name string, cfg wgtypes.Config) error
+	Close() error
+}
+
 // wireguard is the WireGuard link to other nodes.
 type wireguard struct {
-	client *wgctrl.Client
+	client wireguardClient
 	name   string // the link's name
 	link   int
 	key    wgtypes.Key // the public key
@@ -64,8 +72,8 @@ func (n *Network) startEncryption() error {
 		n.unencrypted = "encryption is turned off"
 	case n.cfg.Routed:
 		n.unencrypted = `the transport is "routed", which is never encrypted`
-	case n.cfg.KeyFile == "":
-		n.unencrypted = "the cluster is open, and only secure clusters encrypt"
+	case n.cfg.KeyFile == "", n.cfg.OpenCluster && n.cfg.awaitsUpgrade:
+		n.unencrypted = "the cluster is open, and encrypts only once the upgrade of its servers is final"
 	default:
 		err := n.openWireguard()
 		if n.capable = err == nil; n.capable {
@@ -78,8 +86,10 @@ func (n *Network) startEncryption() error {
 		if !errors.Is(err, errNoWireGuard) {
 			return err
 		}
-		n.unencrypted = err.Error() + " and restart the agent"
-		n.cfg.Log.Warn("packets between allocations are not encrypted", "reason", n.unencrypted)
+		if n.unencrypted = err.Error(); !n.cfg.awaitsUpgrade {
+			n.unencrypted += "; restart the agent once that is fixed"
+		}
+		n.cfg.Log.Warn("this node cannot encrypt the pod network", "reason", n.unencrypted)
 	}
 	n.cfg.KeyFile, n.publicKey = "", ""
 	return n.removeWireguard()
@@ -96,15 +106,15 @@ func (n *Network) openWireguard() error {
 	name := n.cfg.wireguardName()
 	err = n.host.LinkAdd(&netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: name}})
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		return errNoWireGuard
+		err = n.addTunnelLink(name)
 	}
 	if err == nil || errors.Is(err, unix.EEXIST) {
 		err = n.configureWireguard(name, key)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errNoWireGuard) {
 		return fmt.Errorf("the WireGuard link %s cannot be set up: %s", name, oneLine(err))
 	}
-	return nil
+	return err
 }
 
 func (n *Network) configureWireguard(name string, key wgtypes.Key) error {
@@ -112,13 +122,16 @@ func (n *Network) configureWireguard(name string, key wgtypes.Key) error {
 	if err != nil {
 		return err
 	}
-	client, err := wgctrl.New()
+	client, err := n.openClient(l, key)
 	if err != nil {
 		return err
 	}
+
 	wg := &wireguard{client: client, name: name, link: l.Attrs().Index, key: key.PublicKey()}
-	err = errors.Join(client.ConfigureDevice(name, wgtypes.Config{PrivateKey: &key, ListenPort: new(wireguardPort)}),
-		n.host.LinkSetMTU(l, n.cfg.podMTU()), n.host.LinkSetUp(l))
+	err = errors.Join(n.host.LinkSetMTU(l, n.cfg.podMTU()), n.host.LinkSetUp(l))
+	if err == nil {
+		err = n.startTunnel(client)
+	}
 	if err == nil {
 		wg.peers, err = wg.readPeers()
 	}
@@ -127,6 +140,23 @@ func (n *Network) configureWireguard(name string, key wgtypes.Key) error {
 	}
 	n.wg, n.unencrypted = wg, ""
 	return nil
+}
+
+// openClient gives a link its key and its port.
+func (n *Network) openClient(l netlink.Link, key wgtypes.Key) (wireguardClient, error) {
+	if tunnel.Serves(l) {
+		return n.openTunnel(l.Attrs().Name, key)
+	}
+
+	client, err := wgctrl.New()
+	if err != nil {
+		return nil, err
+	}
+	cfg := wgtypes.Config{PrivateKey: &key, ListenPort: new(wireguardPort)}
+	if err := client.ConfigureDevice(l.Attrs().Name, cfg); err != nil {
+		return nil, errors.Join(err, client.Close())
+	}
+	return client, nil
 }
 
 // recordWireguardError records why a node that must encrypt has no link.
@@ -164,8 +194,8 @@ func (n *Network) retryWireguard(ctx context.Context) {
 	}
 }
 
-// removeWireguard removes the link left by an earlier agent. The link of a userspace implementation is only set down,
-// because the agent could not create it again.
+// removeWireguard removes the link left by an earlier agent, which also ends its tunnel. The link of another program
+// is only set down, because that program would exit.
 func (n *Network) removeWireguard() error {
 	l, err := n.host.LinkByName(n.cfg.wireguardName())
 	switch {
@@ -173,7 +203,7 @@ func (n *Network) removeWireguard() error {
 		return nil
 	case err != nil:
 		return err
-	case l.Type() == "tuntap":
+	case l.Type() == "tuntap" && !tunnel.Serves(l):
 		return n.host.LinkSetDown(l)
 	}
 	return n.host.LinkDel(l)

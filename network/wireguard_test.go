@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -17,9 +18,10 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 
 	"github.com/drover-io/drover/internal/proc"
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
-// startUserspaceWireguard creates a WireGuard link in this process, because not every test machine has kernel support.
+// startUserspaceWireguard creates a WireGuard link in this process, as the program wireguard-go would.
 func startUserspaceWireguard(t testing.TB, ns, name string) error {
 	link, err := tun.CreateTUN(name, device.DefaultMTU)
 	if err != nil {
@@ -96,6 +98,27 @@ func TestWireGuardEncryptsPodTraffic(t *testing.T) {
 		if got := seen(); got != c.readable {
 			t.Errorf("%s: readable between the nodes: %t, want %t", text, got, c.readable)
 		}
+	}
+}
+
+func TestLinkOfWireGuardGoIsAdopted(t *testing.T) {
+	if unix.Access("/dev/net/tun", unix.W_OK) != nil || unix.Access("/var/run", unix.W_OK) != nil {
+		need.Missing(t, "root and /dev/net/tun for WireGuard's link and control socket")
+	}
+	all := lan(t, 1500, 1500)
+	table, m := encrypt(t, all[:1]), all[1]
+
+	name := fmt.Sprintf("dr%d-1", os.Getpid()) // unique on the host, which has the socket; matches isDroverLink
+	m.in(t, func() error { return startUserspaceWireguard(t, m.ns, name) })
+	m.cfg.testWireguardLink = name
+	m.reopen(t, table, withKey(t))
+	table.Nodes[1].Key = m.PublicKey()
+	setTableOnAll(t, all, table)
+	addPods(t, all)
+
+	expectEncrypted(t, "with wireguard-go", all)
+	if pid := m.tunnelPID(t); pid != 0 {
+		t.Errorf("process %d runs beside wireguard-go", pid)
 	}
 }
 

@@ -76,7 +76,7 @@ func TestDeadPodPathsAreOneProblem(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 3, Ingress: true, Config: serverOnly}, func(t *testing.T, c *Cluster) {
 		via, faulty := c.Nodes[0], c.Nodes[1]
 		c.Net.Cut(faulty.Host, c.Nodes[2].Host, simnet.TCP)
-		c.Eventually(25*time.Second, rootProblemIs(t, via, "n[23]: .* path to n[23]: .* UDP port 4790 .*"))
+		c.Eventually(25*time.Second, rootProblemIs(t, via, "n[23]: .* path to n[23]: .* UDP port 4791 .*"))
 
 		c.Net.Cut(faulty.Host, c.Nodes[3].Host, simnet.TCP)
 		c.Eventually(25*time.Second, rootProblemIs(t, via, "n2: node is cut off from the pod network.*"))

@@ -94,10 +94,8 @@ func (c *secureCluster) checkNoProblems() error {
 		return err
 	}
 
-	for _, p := range overview.Problems {
-		if p.Subject.ID != "no_wireguard" { // simulated nodes have no key
-			return fmt.Errorf("problem: %+v", p)
-		}
+	if len(overview.Problems) > 0 {
+		return fmt.Errorf("problems: %+v", overview.Problems)
 	}
 	return nil
 }

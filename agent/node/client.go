@@ -311,7 +311,7 @@ func (c *Client) LookAgain() {
 	}
 }
 
-// Encrypt enables encryption of pod traffic to other nodes. It is called when the cluster becomes secure.
+// Encrypt enables encryption of pod traffic to other nodes, if that has waited for the cluster to become secure.
 func (c *Client) Encrypt() {
 	if c.pods != nil {
 		c.pods.Reopen()

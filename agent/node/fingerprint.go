@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"maps"
 	"os"
 	"reflect"
@@ -72,11 +74,8 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	}
 	switch {
 	case c.cfg.Simulated != nil:
-		node.MTU = netnode.DefaultMTU
-		// A simulated container driver can also stand for the pod network's encryption.
-		if pods, ok := c.cfg.Simulated["containerd"].(interface{ NetKey() string }); ok {
-			node.NetKey = pods.NetKey()
-		}
+		key := sha256.Sum256([]byte(c.cfg.NodeID)) // a simulated pod network carries no traffic
+		node.MTU, node.NetKey = netnode.DefaultMTU, base64.StdEncoding.EncodeToString(key[:])
 	case c.pods != nil: // nil during the first fingerprint
 		c.pods.Describe(node)
 		c.describeFloatingIP(node)

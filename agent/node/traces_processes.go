@@ -16,7 +16,9 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/network/edge"
+	"github.com/drover-io/drover/network/tunnel"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -24,6 +26,7 @@ import (
 const (
 	roleAgent      = "agent"
 	roleEdge       = "drover-edge"
+	roleTunnel     = "drover-tunnel"
 	roleContainerd = "containerd"
 	roleInit       = "exec-init"
 )
@@ -57,10 +60,10 @@ func identify(pid int, hasLocks bool) (roles []process) {
 	}
 	switch args := nulSeparated(dir + "/cmdline"); {
 	case len(args) < 3:
-	case args[0] == "drover" && args[1] == edge.Command:
-		edgeDir, _ := os.Readlink(dir + "/fd/4") // the edge process's directory
-		if data, ok := strings.CutSuffix(strings.TrimSuffix(edgeDir, " (deleted)"), "/edge"); ok {
-			return []process{{pid: pid, role: roleEdge, dataDir: data}}
+	case args[0] == "drover" && (args[1] == edge.Command || args[1] == tunnel.Command):
+		ownDir, _ := os.Readlink(fmt.Sprint(dir, "/fd/", daemon.DirFD)) // named after the subcommand
+		if data, ok := strings.CutSuffix(strings.TrimSuffix(ownDir, " (deleted)"), "/"+args[1]); ok {
+			return []process{{pid: pid, role: "drover-" + args[1], dataDir: data}}
 		}
 	case args[0] == "drover" && args[1] == roleInit:
 		return identifyInit(pid, nulSeparated(dir+"/environ"))
@@ -84,7 +87,7 @@ func trusted(dir string) bool {
 		return false
 	}
 	uid := info.Sys().(*syscall.Stat_t).Uid
-	return (int(uid) == os.Geteuid() || uid == edge.User) && sameFile(dir+"/root/run", "/run")
+	return (int(uid) == os.Geteuid() || uid == edge.User || uid == tunnel.User) && sameFile(dir+"/root/run", "/run")
 }
 
 func identifyInit(pid int, environment []string) []process {
@@ -157,8 +160,8 @@ func (s *inventory) addProcesses(dataDir string, all []process) {
 				s.others = append(s.others, keptTrace(KindOtherAgent, p.dataDir,
 					"stop it, and run `"+wording.Command("uninstall --data-dir", "", p.dataDir)+"`"))
 			}
-		case p.role == roleEdge:
-			s.own = append(s.own, Trace{Kind: "daemon", Name: roleEdge, Remove: p.kill})
+		case p.role == roleEdge, p.role == roleTunnel:
+			s.own = append(s.own, Trace{Kind: "daemon", Name: p.role, Remove: p.kill})
 		case p.role == roleInit && !recorded:
 			s.nodeID = cmp.Or(s.nodeID, p.nodeID)
 			s.own = append(s.own, Trace{Kind: "program", Name: fmt.Sprint("process ", p.pid), Runs: true,

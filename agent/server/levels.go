@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/drover-io/drover/config"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
@@ -74,12 +75,24 @@ func (t *term) raiseLevel(ctx context.Context) error {
 func (t *term) commitLevel(ctx context.Context, level int) error {
 	_, _, err := t.s.commit(ctx, state.RaiseLevel{
 		Term: t.number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
-		NewCluster: t.s.store.Snapshot().IsNew(),
+		NewCluster: t.s.store.Snapshot().IsNew(), Encryption: t.initialEncryption(level),
 	})
 	if err == nil {
 		t.log.Info("raised the cluster's feature level", "level", level)
 	}
 	return err
+}
+
+// initialEncryption returns the encryption of the pod network for a new cluster that starts at the given level, or ""
+// for any other cluster.
+func (t *term) initialEncryption(level int) string {
+	switch {
+	case level < feature.EncryptedPods || !t.s.store.Snapshot().IsNew():
+		return ""
+	case t.s.cfg.Network.Transport == config.TransportRouted: // the operator has chosen a transport without tunnels
+		return state.EncryptionPreferred
+	}
+	return state.EncryptionRequired
 }
 
 // raisesLevel reports whether an encoded command may raise the feature level. A snapshot after each one means that a

@@ -33,6 +33,7 @@ func (t *term) manageServers(ctx context.Context) error {
 		t.observe(ctx, "promote a server", t.promoteServers(ctx))
 		t.observe(ctx, "remove a dead server", t.removeDead(ctx, deadSince))
 		t.observe(ctx, "remove a worker that is down", t.removeDownWorkers(ctx))
+		t.observe(ctx, "require encryption of the pod network", t.netController().RequireEncryption(ctx))
 
 		if err := t.raiseLevel(ctx); err != nil {
 			return err

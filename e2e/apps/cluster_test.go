@@ -45,7 +45,7 @@ func startCluster(t *testing.T, servers, workers int, prepare func(*testbed.Node
 	c := &cluster{password: rand.Text()}
 	c.registry = &testbed.Registry{Dir: dir, User: "ci", Password: c.password}
 	c.Testbed, err = testbed.New(testbed.Options{Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: servers,
-		Clients: workers, Driver: testbed.DriverContainerd, OwnDisks: true, NoWireGuardGo: true,
+		Clients: workers, Driver: testbed.DriverContainerd, OwnDisks: true,
 		ConfigFor: c.registry.AgentConfig, Prepare: prepare})
 	must(t, err)
 	c.via = c.Nodes[len(c.Nodes)-1]

@@ -53,7 +53,7 @@ func (m *idleBench) withClusters(ctx context.Context, binaries []string) error {
 	}
 
 	o := testbed.Options{Dir: filepath.Join(m.dir, fmt.Sprint("idle", len(m.clusters))), Drover: binaries[0],
-		Servers: 1, NoWireGuardGo: true}
+		Servers: 1}
 	return testbed.With(ctx, o, scalingTimeout, func(bed *testbed.Testbed) error {
 		m.clusters = append(m.clusters, &scalingBench{bench: m.bench, bed: bed, image: m.image})
 		return m.withClusters(ctx, binaries[1:])

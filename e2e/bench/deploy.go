@@ -89,7 +89,7 @@ func deployFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		}
 
 		o := testbed.Options{Dir: b.dir, Drover: b.drover, Servers: 3, Clients: 1, ServersOnly: true,
-			Driver: testbed.DriverContainerd, Containerd: containerd, NoWireGuardGo: true}
+			Driver: testbed.DriverContainerd, Containerd: containerd}
 		return testbed.With(ctx, o, stallTimeout, func(bed *testbed.Testbed) error {
 			d.worker = bed.Nodes[o.Servers]
 			return d.run(ctx, &jobDeployer{d, bed.Nodes[0]}, &ctrDeployer{deployBench: d})

@@ -53,7 +53,7 @@ func (d *deployBench) measureEdit(ctx context.Context, peers string) error {
 		return err
 	}
 
-	o := testbed.Options{Dir: dir, Drover: d.drover, Servers: 1, Driver: testbed.DriverContainerd, NoWireGuardGo: true}
+	o := testbed.Options{Dir: dir, Drover: d.drover, Servers: 1, Driver: testbed.DriverContainerd}
 	return testbed.With(ctx, o, stallTimeout, func(bed *testbed.Testbed) (err error) {
 		m, err := bed.Wire.BootPeer("docker", d.dir)
 		if err != nil {

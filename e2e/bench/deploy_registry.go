@@ -47,7 +47,7 @@ func (b *bench) measureRegistryWith(ctx context.Context, binary, label, directio
 	}
 	m := &registryBench{bench: b, registry: &testbed.Registry{Dir: dir}}
 	o := testbed.Options{Dir: dir, Drover: binary, Servers: 1, Clients: registryNodes - 1,
-		Driver: testbed.DriverContainerd, NoWireGuardGo: true, ConfigFor: m.registry.AgentConfig}
+		Driver: testbed.DriverContainerd, ConfigFor: m.registry.AgentConfig}
 
 	sent := b.newTarget("registry traffic ÷ image, five nodes"+label, "times", direction, 1.2)
 	small := b.newResult(fmt.Sprintf("downtime with a volume, %d MB%s", smallImageMB, label), "s")

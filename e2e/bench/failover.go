@@ -94,7 +94,7 @@ func failoverFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 func (m *failoverBench) measure(ctx context.Context, victim, binary, suffix string) (err error) {
 	cut := powerCut{victim: victim, down: m.newResult(victim+"-marked-down"+suffix, "s"),
 		running: m.newResult(victim+"-running"+suffix, "s"), clients: m.newFailoverClients(victim, suffix)}
-	o := testbed.Options{Drover: binary, Servers: 3, Clients: 2, Driver: testbed.DriverExec, NoWireGuardGo: true}
+	o := testbed.Options{Drover: binary, Servers: 3, Clients: 2, Driver: testbed.DriverExec}
 
 	for i := range m.runs {
 		logf("%s%s: run %d of %d", victim, suffix, i+1, m.runs)

@@ -144,7 +144,7 @@ func (g *growthBench) startMachines() ([]*testbed.Node, error) {
 		return nil, err
 	}
 	g.bed, err = testbed.New(testbed.Options{
-		Dir: g.dir, Drover: g.drover, Servers: 1, Clients: 1, ServersOnly: true, NoWireGuardGo: true,
+		Dir: g.dir, Drover: g.drover, Servers: 1, Clients: 1, ServersOnly: true,
 		Prepare: func(n *testbed.Node) error {
 			n.Binary = self
 			if n.Server {

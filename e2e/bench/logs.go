@@ -60,7 +60,7 @@ func logsFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 			return errors.New("--tasks must be at least 1, and --for between 1s and 3m, so that all lines are kept")
 		}
 		o := testbed.Options{Drover: b.drover, Dir: b.dir, Servers: 1, Clients: 1, ServersOnly: true,
-			Driver: testbed.DriverExec, NoWireGuardGo: true}
+			Driver: testbed.DriverExec}
 		return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error { return m.measure(ctx, bed) })
 	}
 }

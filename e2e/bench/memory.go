@@ -99,7 +99,7 @@ type singleNode struct {
 
 // withDrover creates a cluster with `drover up`, calls do and destroys the cluster.
 func withDrover(ctx context.Context, exe string, do func(*singleNode) error) error {
-	o := testbed.Options{Dir: filepath.Dir(exe), Drover: exe, Servers: 1, NoWireGuardGo: true}
+	o := testbed.Options{Dir: filepath.Dir(exe), Drover: exe, Servers: 1}
 	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
 		return do(&singleNode{machine: bed.Nodes[0].Machine, cli: bed.Nodes[0].Do})
 	})

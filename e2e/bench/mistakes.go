@@ -69,8 +69,7 @@ func mistakesFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 			return fmt.Errorf("--only %s names an unknown mistake", *only)
 		}
 
-		o := testbed.Options{Dir: b.dir, Drover: b.drover, Servers: 1, Driver: testbed.DriverContainerd,
-			NoWireGuardGo: true}
+		o := testbed.Options{Dir: b.dir, Drover: b.drover, Servers: 1, Driver: testbed.DriverContainerd}
 		return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
 			m.node = bed.Nodes[0]
 			return m.run(ctx, selected)

@@ -29,9 +29,14 @@ func networkFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	calls := f.Int("calls", 4000, "number of connections of each kind per run")
 	size := f.Int("mb", 1000, "megabytes to send between two allocations per run")
 	return func(ctx context.Context) error {
-		o := testbed.Options{NoWireGuardGo: true, // measure the kernel, not wireguard-go
+		o := testbed.Options{
 			Dir: b.dir, Drover: b.drover, Servers: 1, Clients: *nodes - 1, Driver: testbed.DriverExec, Open: true}
 		return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
+			// measure the pod network itself, whatever kind of WireGuard the machine has
+			if _, err := bed.Nodes[0].Drover(ctx, "operator", "network", "set-config", "--encryption=off"); err != nil {
+				return err
+			}
+
 			n := &networkBench{bench: b, bed: bed}
 			if err := n.startService(ctx); err != nil {
 				return err

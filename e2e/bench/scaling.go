@@ -67,7 +67,7 @@ func scalingFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 
 func (p scalingPart) run(ctx context.Context, b *bench, image string) error {
 	o := testbed.Options{Dir: filepath.Join(b.dir, p.name), Drover: b.drover, Servers: p.nodes,
-		Driver: testbed.DriverContainerd, NoWireGuardGo: true}
+		Driver: testbed.DriverContainerd}
 	return testbed.With(ctx, o, scalingTimeout, func(bed *testbed.Testbed) error {
 		s := &scalingBench{bench: b, bed: bed, image: image}
 		if err := s.loadImage(ctx); err != nil {

@@ -61,7 +61,7 @@ func (s *storageBench) measureDatabases(ctx context.Context, names []string) err
 	}
 
 	o := testbed.Options{Dir: s.dir, Drover: s.drover, Servers: 3,
-		Driver: testbed.DriverExec, NoWireGuardGo: true, Config: postgres.AgentConfig(4096)}
+		Driver: testbed.DriverExec, Config: postgres.AgentConfig(4096)}
 	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
 		s.bed = bed
 		if err := s.prepare(ctx); err != nil {

@@ -52,7 +52,7 @@ func (b *bench) measureBackups(ctx context.Context) error {
 	logf("%s", bytes.TrimSpace(version))
 
 	o := testbed.Options{Dir: filepath.Join(b.dir, "backup"), Drover: b.drover, Servers: 1, Clients: 1,
-		Driver: testbed.DriverExec, NoWireGuardGo: true, Config: postgres.AgentConfig(8192)}
+		Driver: testbed.DriverExec, Config: postgres.AgentConfig(8192)}
 	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
 		return (&backupBench{bench: b, server: bed.Nodes[0], worker: bed.Nodes[1]}).measure(ctx)
 	})

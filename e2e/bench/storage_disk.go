@@ -25,7 +25,7 @@ losetup --direct-io=on "$(findmnt --noheadings --output SOURCE "$dir")"`
 // measureOwnDisk compares a pool on an XFS disk with a directory and a pool image on an identical ext4 disk.
 func (s *storageBench) measureOwnDisk(ctx context.Context) error {
 	o := testbed.Options{Dir: filepath.Join(s.dir, "disk"), Drover: s.drover, Servers: 1, Clients: 1,
-		Driver: testbed.DriverExec, NoWireGuardGo: true, Config: postgres.AgentConfig(1024)}
+		Driver: testbed.DriverExec, Config: postgres.AgentConfig(1024)}
 	o.Prepare = func(n *testbed.Node) error {
 		format := []string{"mkfs.xfs", "-q", "-K", "-m", "reflink=1", "-s", "size=4096"}
 		if n.Server {

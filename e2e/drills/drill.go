@@ -133,7 +133,8 @@ func (d drill) open(o options) (*rig, error) {
 	r := &rig{drill: d, binary: o.drover, hello: o.hello, dir: dir,
 		tally: tally{extra: map[string]int{}, limit: d.limit}}
 	opts := testbed.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
-		Open: d.openCluster, Config: d.config, OwnBinaries: d.ownBinaries, Sites: d.sites}
+		Open: d.openCluster, Config: d.config, OwnBinaries: d.ownBinaries, Sites: d.sites,
+		WireGuardGo: d.released != "" && !d.openCluster}
 	if d.released != "" && d.ownBinaries {
 		opts.Drover = o.released[d.released]
 	} else if d.released != "" {

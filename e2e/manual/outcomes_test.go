@@ -100,8 +100,6 @@ var outcomes = []outcome{
 	{command: "drover operator recovery-code", prints: "^dr1-"},
 	{command: "drover operator network set-config --default-mode bridge", then: "drover operator network get-config",
 		shows: "bridge"},
-	{command: "drover operator network set-config --encryption required", then: "drover operator network get-config",
-		shows: "(?s)required.*1340|1340.*required"},
 	{command: "drover operator scheduler set-config --scheduler", then: getScheduler, shows: "binpack"},
 	{command: "drover operator scheduler set-config --preempt", then: getScheduler, shows: "^Preemption.*service"},
 	{command: "drover operator debug", then: "tar tf drover-debug-*", shows: "n3"},

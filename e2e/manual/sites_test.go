@@ -6,7 +6,6 @@ import (
 
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/image"
-	"github.com/drover-io/drover/internal/testing/need"
 )
 
 const (
@@ -75,16 +74,10 @@ func sites(l *lab, s section) {
 	healthy()
 }
 
-// bootInSite starts a machine that has WireGuard in a new site.
+// bootInSite starts a machine in a new site.
 func (l *lab) bootInSite(name, siteName string, kind testbed.SiteKind) *machine {
 	l.t.Helper()
 	site, err := l.wire.NewSite(siteName, filepath.Join(l.dir, siteName), kind)
 	l.check(err)
-
-	m := l.bootAs(name, site.Add)
-	if _, err := m.try("ip link add probe type wireguard && ip link del probe"); err != nil {
-		need.Program(l.t, "wireguard-go")
-		m.sh("wireguard-go drover1 && ip link set drover1 up")
-	}
-	return m
+	return l.bootAs(name, site.Add)
 }

@@ -48,7 +48,7 @@ func newGitCluster(t *testing.T, servers int) *gitCluster {
 	}
 	c := &gitCluster{registry: &testbed.Registry{Dir: t.TempDir()}, caFile: filepath.Join(dir, "m1", "ca.pem")}
 	c.Testbed, err = testbed.New(testbed.Options{Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: servers,
-		Driver: testbed.DriverContainerd, NoWireGuardGo: true, ConfigFor: c.registry.AgentConfig})
+		Driver: testbed.DriverContainerd, ConfigFor: c.registry.AgentConfig})
 	if err != nil {
 		t.Fatal(errors.Join(err, testbed.RemoveTraces(dir), os.RemoveAll(dir)))
 	}

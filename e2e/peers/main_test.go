@@ -45,7 +45,7 @@ func newCluster(t *testing.T, config string) *cluster {
 		t.Fatal(err)
 	}
 	bed, err := testbed.New(testbed.Options{Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: 1, Clients: 1,
-		Driver: testbed.DriverExec, NoWireGuardGo: true, Config: config})
+		Driver: testbed.DriverExec, Config: config})
 	if err != nil {
 		t.Fatal(errors.Join(err, testbed.RemoveTraces(dir), os.RemoveAll(dir)))
 	}

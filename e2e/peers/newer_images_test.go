@@ -48,7 +48,7 @@ func newTagCluster(t *testing.T) *tagCluster {
 	dir, err := os.MkdirTemp("", "tags-") // short, because a socket path is limited to 107 bytes
 	c.check(err)
 	bed, err := testbed.New(testbed.Options{
-		Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: 1, Driver: testbed.DriverContainerd, NoWireGuardGo: true,
+		Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: 1, Driver: testbed.DriverContainerd,
 		ConfigFor: func(host net.IP) string {
 			c.registry, c.backend = host.String()+":5000", host.String()+":5001"
 			return fmt.Sprintf("drivers {\ncontainerd {\nregistry %q { plain_http = true }\n}\n}\n", c.registry)

@@ -60,8 +60,7 @@ func (d Damage) apply(l netlink.Link) (err error) {
 	if d&LinksDown != 0 && isDroverLink {
 		record(netlink.LinkSetDown(l))
 	}
-	// wireguard-go exits with its link, and the agent cannot restart it. `make test-vm` deletes the kernel's link.
-	if d&DeleteLinks != 0 && isDroverLink && l.Type() != "tuntap" {
+	if d&DeleteLinks != 0 && isDroverLink {
 		record(netlink.LinkDel(l))
 	}
 	return err

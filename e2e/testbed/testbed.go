@@ -55,9 +55,9 @@ type Options struct {
 	// Open creates an open cluster, without TLS or tokens. The default is a secure cluster, created by `drover up` and
 	// `drover join`, which the testbed's API clients use over HTTPS with a management token.
 	Open bool
-	// NoWireGuardGo leaves the pod network unencrypted where the kernel has no WireGuard. By default each machine of a
-	// secure cluster then runs wireguard-go.
-	NoWireGuardGo bool
+	// WireGuardGo runs wireguard-go on each machine if the kernel has no WireGuard. Releases up to 0.7 need that to
+	// encrypt.
+	WireGuardGo bool
 	// AllowAnonymous lets users, such as a browser, access a secure cluster over plain HTTP and without a token.
 	AllowAnonymous bool
 	// DetectAddress omits bind_addr, so that agents follow their machines to new addresses.
@@ -225,7 +225,7 @@ func (n *Node) StartAgent() error {
 	if err := os.WriteFile(file, []byte(n.config()), 0o644); err != nil {
 		return err
 	}
-	if err := n.StartWireGuard(); err != nil {
+	if err := n.startWireGuard(); err != nil {
 		return err
 	}
 	if n.bed.Containerd != "" {

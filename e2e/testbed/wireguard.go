@@ -25,19 +25,15 @@ const (
 // CheckEncryption returns an error if the machines cannot encrypt the pod network.
 func (tb *Testbed) CheckEncryption() error {
 	switch {
-	case tb.Open || tb.Loopback:
-		return errors.New("encryption requires a secure cluster on separate machines")
+	case tb.Loopback:
+		return errors.New("encryption requires separate machines")
 	case tb.kernelWireGuard():
 		return nil
-	case tb.NoWireGuardGo || tb.HostContainerd != "": // machines that share /run would share the socket of wireguard-go
-		return errors.New("the kernel has no WireGuard")
 	}
-	if _, err := exec.LookPath(wireGuardProgram); err != nil {
-		return fmt.Errorf("the kernel has no WireGuard: run WITH_TESTS=1 bash dist/deps.sh: %w", err)
-	}
+
 	tun, err := os.OpenFile("/dev/net/tun", os.O_RDWR, 0)
 	if err != nil {
-		return fmt.Errorf("the kernel has no WireGuard, and %s cannot run: %w", wireGuardProgram, err)
+		return fmt.Errorf("the kernel has no WireGuard, and no TUN links: %w", err)
 	}
 	return tun.Close()
 }
@@ -52,12 +48,14 @@ func kernelHasWireGuard() bool {
 	return err == nil || errors.Is(err, syscall.EEXIST) // another testbed is running the same check
 }
 
-// StartWireGuard starts wireguard-go on the machine, unless it is running or the kernel has WireGuard. Like the
+// startWireGuard starts wireguard-go on the machine if Options.WireGuardGo asks for it, unless it is running. Like the
 // kernel's link, it outlives the agent and stops with the machine.
-func (n *Node) StartWireGuard() error {
-	if n.bed.CheckEncryption() != nil || n.bed.kernelWireGuard() ||
-		len(Named(n.Processes(), wireGuardProgram)) > 0 {
+func (n *Node) startWireGuard() error {
+	if !n.bed.WireGuardGo || n.bed.kernelWireGuard() || len(Named(n.Processes(), wireGuardProgram)) > 0 {
 		return nil
+	}
+	if _, err := exec.LookPath(wireGuardProgram); err != nil {
+		return fmt.Errorf("the kernel has no WireGuard: run WITH_TESTS=1 bash dist/deps.sh: %w", err)
 	}
 	if _, err := n.Start("wireguard.log", nil, wireGuardProgram, "--foreground", WireGuardLink); err != nil {
 		return err

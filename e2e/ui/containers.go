@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/base64"
 	"fmt"
 	"math"
 	"strings"
@@ -48,16 +47,7 @@ func (d withRegistry) ResolveImage(_ context.Context, config map[string]any) (st
 }
 
 // containers runs the tasks of the containerd driver as scripted tasks.
-type containers struct {
-	withRegistry
-	node string
-}
-
-// NetKey returns a WireGuard public key for the node's simulated pod network, which carries no traffic.
-func (d containers) NetKey() string {
-	key := sha256.Sum256([]byte(d.node))
-	return base64.StdEncoding.EncodeToString(key[:])
-}
+type containers struct{ withRegistry }
 
 // Name returns "containerd".
 func (containers) Name() string { return "containerd" }

@@ -230,7 +230,7 @@ func (c *cluster) start(m *member) error {
 	if c.registry != nil {
 		scripted := withRegistry{driver, c.registry}
 		opts.Network = c.network
-		opts.Drivers = map[string]runtime.Driver{"fake": scripted, "containerd": containers{scripted, m.name}}
+		opts.Drivers = map[string]runtime.Driver{"fake": scripted, "containerd": containers{scripted}}
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -20,6 +20,7 @@ import (
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/network/hostports"
+	"github.com/drover-io/drover/network/tunnel"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -79,7 +80,7 @@ type PodsConfig struct {
 	AgentPorts []int
 	Table      *state.NetTable // initial table; may be nil
 	Runner     *runtime.Runner
-	Secured    func() bool // reports whether traffic between nodes must be encrypted
+	Secured    func() bool // reports whether the agents authenticate each other
 	Changed    func()      // triggers a new fingerprint
 	Logger     hclog.Logger
 
@@ -108,6 +109,8 @@ func OpenPods(cfg PodsConfig) *Pods {
 	p.cfg = network.Config{
 		Routed:          cfg.Routed,
 		Dir:             filepath.Join(PodsDir, cfg.NodeID),
+		KeyFile:         filepath.Join(cfg.DataDir, "client", "network.key"),
+		TunnelDir:       filepath.Join(cfg.DataDir, tunnel.Command),
 		Log:             p.log,
 		Event:           p.emitEvent,
 		AgentPorts:      cfg.AgentPorts,
@@ -267,9 +270,7 @@ func (p *Pods) connect(subnet api.PodNetwork) (*network.Network, error) {
 	cfg.Range = subnet.Range
 	cfg.Number = subnet.Node
 	cfg.Table = p.table
-	if p.secured() {
-		cfg.KeyFile = filepath.Join(filepath.Dir(p.file), "network.key")
-	}
+	cfg.OpenCluster = !p.secured()
 	for _, a := range p.runner.Assigned() {
 		if a.Slot > 0 {
 			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Job, a.Group))

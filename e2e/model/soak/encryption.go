@@ -14,9 +14,6 @@ import (
 func setPodNetwork(ctx context.Context, m *model, r *rand.Rand) error {
 	cfg := api.NetworkConfig{MTU: new(pick(r, []int{0, 1200, 1400})),
 		Encryption: pick(r, []string{state.EncryptionPreferred, state.EncryptionRequired})}
-	if m.kernel == nil { // simulated nodes have no WireGuard
-		cfg.Encryption = state.EncryptionPreferred
-	}
 	m.log("operator network set-config --encryption %s --mtu %d", cfg.Encryption, *cfg.MTU)
 	return m.write(ctx, "", func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 		return errOf(c.SetNetworkConfig(ctx, cfg, w))

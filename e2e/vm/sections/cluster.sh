@@ -7,9 +7,10 @@ section_cluster() {
   step "a cluster of $released runs a job" install_released
   step "the upgrade keeps its container running" upgrade
   step "the agent logs to the journal, without the invitation" journal
-  step "pod traffic is encrypted" encrypted
+  step "pod traffic is encrypted by the kernel, and the upgraded cluster requires that" encryption_required
   step "it is still encrypted after systemctl stop, start and restart; the container survives" restart_agents
   step "it is still encrypted after a restart of systemd-networkd and with its link deleted" restart_networkd
+  step "without the kernel's WireGuard, m2 encrypts in a process that outlives its agent" without_module
   step "cgroup v2 enforces a memory limit" limits
   step "containers are confined by AppArmor" apparmor
   step "a reboot lets a task save for 8 s, and no request to its service fails" reboot_worker
@@ -83,6 +84,12 @@ encrypted() {
     fail "the capture has no WireGuard packet"
 }
 
+encryption_required() {
+  eventually on m1 "drover operator network get-config | grep -q 'Encryption *= required'"
+  encrypted
+  if on m2 pgrep -x drover-tunnel; then fail "a tunnel runs although the kernel has WireGuard"; fi
+}
+
 restart_agents() {
   on m2 systemctl stop drover
   on m1 "$web"
@@ -121,6 +128,21 @@ apparmor() {
   done
   profile=$(on m1 drover alloc exec --task main --job db /bin/probe read /proc/self/attr/current)
   want 'profile of alloc exec' "$profile" 'drover-default (enforce)'
+}
+
+# without_module leaves m2 with a tunnel until it reboots, because modprobe reads /run/modprobe.d.
+without_module() {
+  local tunnel
+  on m2 "systemctl stop drover && ip link delete drover1 && modprobe -r wireguard && mkdir -p /run/modprobe.d &&
+    echo 'install wireguard /bin/false' >/run/modprobe.d/no-wireguard.conf && systemctl start drover"
+  eventually healthy
+  encrypted
+  tunnel=$(on m2 pgrep -x drover-tunnel)
+  on m2 systemctl stop drover
+  on m1 "$web"
+  on m2 systemctl start drover
+  eventually healthy
+  want 'PID of the tunnel' "$(on m2 pgrep -x drover-tunnel)" "$tunnel"
 }
 
 # saved NAME checks what the first allocation of db on a machine logged before the reboot.

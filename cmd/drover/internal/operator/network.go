@@ -60,9 +60,8 @@ unchanged: a job gets the new default when its file is run again, and
 "drover job plan" shows the change.
 
 --encryption applies to traffic between allocations on different nodes:
-  preferred  encrypt between nodes that support WireGuard; a node that has used
-             encryption never falls back to plaintext (the default)
-  required   also block the traffic of nodes that do not encrypt
+  required   encrypt, and block the traffic of nodes that cannot (the default)
+  preferred  send plaintext to and from nodes that have never been able to encrypt
   off        disable encryption
 
 --mtu is the MTU of the allocations' interfaces. With auto, each node uses the MTU of
@@ -80,7 +79,7 @@ func newNetworkSet(a *cli.App) *cobra.Command {
 		Short: "Update the network configuration",
 		Long:  networkSetHelp,
 		Example: "  drover operator network set-config --default-mode bridge\n" +
-			"  drover operator network set-config --encryption required --mtu 1340",
+			"  drover operator network set-config --mtu 1340",
 		Args: cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			if mtu != "" {
@@ -102,7 +101,7 @@ func newNetworkSet(a *cli.App) *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVar(&cfg.DefaultMode, "default-mode", "", "network `mode` of containers: bridge or host")
-	cmd.Flags().StringVar(&cfg.Encryption, "encryption", "", "encryption `mode`: preferred, required or off")
+	cmd.Flags().StringVar(&cfg.Encryption, "encryption", "", "encryption `mode`: required, preferred or off")
 	cmd.Flags().StringVar(&mtu, "mtu", "", "MTU of allocations in `bytes`, or auto")
 	cmd.Flags().BoolFunc("rehearsal-outbound", "let the jobs of a passive cluster reach the outside",
 		func(text string) error {
