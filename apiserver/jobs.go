@@ -167,6 +167,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		return nil, nil, err
 	}
 	origin.KeepCompressed(job, c.s.b.State.Snapshot().Job(job.Namespace, job.ID))
+	origin.KeepNamedAddresses(job, c.s.b.State.Snapshot().Job(job.Namespace, job.ID), c.s.b.State.Snapshot().Nodes())
 	if err := errs.First(c.checkMounts(job), c.checkCSI(job), c.s.b.State.Snapshot().CheckRouters(job)); err != nil {
 		return nil, nil, err
 	}

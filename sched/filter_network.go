@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -107,20 +108,37 @@ func (r sameAddress) remedy(spec *groupSpec, nodes []*candidateNode) (string, in
 		spec.group.Name), len(nodes)
 }
 
+// IsAddress reports whether the name of a host network is an address, which a node has without any configuration.
+func IsAddress(hostNetwork string) bool {
+	_, err := netip.ParseAddr(hostNetwork)
+	return err == nil
+}
+
 type noHostNetwork struct{ name string }
 
 func (noHostNetwork) filter() string { return filterNetwork }
 func (r noHostNetwork) text(*groupSpec) string {
+	if IsAddress(r.name) {
+		return "node does not have the address " + r.name
+	}
 	return fmt.Sprintf("node has no address in host network %q", r.name)
 }
 func (r noHostNetwork) textOn(spec *groupSpec, n *candidateNode) string {
+	isOtherKind := func(name string) bool { return IsAddress(name) != IsAddress(r.name) }
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(n.node.HostNetworks)), isOtherKind)
+
 	has := "the node has no host networks"
-	if len(n.node.HostNetworks) > 0 {
-		has = "available: " + strings.Join(slices.Sorted(maps.Keys(n.node.HostNetworks)), ", ")
+	if len(names) > 0 {
+		has = "available: " + strings.Join(names, ", ")
+	} else if IsAddress(r.name) {
+		has = "its agent is too old to report its addresses"
 	}
 	return withFilterName(r, spec) + "; " + has
 }
 func (r noHostNetwork) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	if IsAddress(r.name) {
+		return fmt.Sprintf("bring up the interface with %s, or publish the port at an address of a node", r.name), 1
+	}
 	return fmt.Sprintf("add client { host_network %q { … } } to the agent configuration", r.name), len(nodes)
 }
 

@@ -16,17 +16,38 @@ import (
 	"github.com/drover-io/drover/status/condition"
 )
 
-// hostNetworks returns this node's address in each configured host network. The network "loopback" is added unless the
-// configuration defines it.
+// hostNetworks returns this node's address in each host network: the configured ones, one for each of its addresses,
+// and "loopback" unless the configuration defines that.
 func (c *Client) hostNetworks() map[string]string {
 	const loopback = "loopback"
-	found := c.configuredNetworks()
-	if _, defined := c.cfg.Client.HostNetworks[loopback]; defined {
-		return found
+	all := map[string]string{}
+	if _, defined := c.cfg.Client.HostNetworks[loopback]; !defined {
+		all[loopback] = "127.0.0.1"
 	}
-	all := map[string]string{loopback: "127.0.0.1"}
-	maps.Copy(all, found)
+	maps.Copy(all, c.configuredNetworks())
+
+	for _, addr := range c.ownAddresses() {
+		if _, defined := c.cfg.Client.HostNetworks[addr.String()]; !defined && addr.Is4() && addr != c.floatingIP() {
+			all[addr.String()] = addr.String()
+		}
+	}
 	return all
+}
+
+// ownAddresses returns the machine's addresses, or the last known ones if they cannot be read.
+func (c *Client) ownAddresses() []netip.Addr {
+	if c.cfg.Simulated != nil {
+		addr, _ := netip.ParseAddr(c.cfg.HostIP) // the zero value is skipped
+		return []netip.Addr{addr}
+	}
+
+	if links, err := addrwatch.ReadLinks(); err != nil {
+		c.log.Warn("cannot update the machine's addresses", "error", err)
+		time.AfterFunc(time.Second, c.LookAgain)
+	} else {
+		c.networks.own = slices.Collect(maps.Keys(links))
+	}
+	return c.networks.own
 }
 
 func (c *Client) configuredNetworks() map[string]string {
@@ -94,12 +115,28 @@ func (c *Client) observeHostNetworks(ctx context.Context) {
 		}
 		condition.Observe(ctx, state.ConditionHostNetworkLost, name, err)
 	}
+
+	// A port that names an address stays there, and works again when the address returns.
+	var missing []string
+	for _, a := range c.runner.Assigned() {
+		for _, name := range a.Group.HostNetworks() {
+			if _, err := netip.ParseAddr(name); err == nil && current[name] == "" {
+				missing = append(missing, name)
+			}
+		}
+	}
+	var err error
+	if len(missing) > 0 {
+		err = fmt.Errorf("the machine does not have the address %s, at which a port is published", slices.Min(missing))
+	}
+	condition.Observe(ctx, state.ConditionHostNetworkLost, "", err)
 }
 
 // networkAddresses chooses the node's address in each host network. It belongs to the goroutine that fingerprints.
 type networkAddresses struct {
 	chosen   map[string]string // by network; replaced, never modified
 	watchers map[string]*addrwatch.Watcher
+	own      []netip.Addr // of the machine
 }
 
 // choose selects the lowest matching IPv4 address for each network. A matching address in bound takes precedence, so

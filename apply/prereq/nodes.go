@@ -38,13 +38,21 @@ func (c *checker) checkNodes(job *state.Job, s *sched.Shortfall) {
 		c.add(job, driverPrerequisite(name, s.Nodes[0]))
 	}
 	for _, name := range s.HostNetworks {
-		c.add(job, state.Prerequisite{
-			Kind: state.PrerequisiteNodeSetting,
-			Summary: fmt.Sprintf("No suitable node has host network %q. Adjust its range, and configure %s:", name,
-				where),
-			Config: labeledSetting("host_network", name, "cidr", c.rangeFor(name)),
-		})
+		c.add(job, hostNetworkPrerequisite(name, where))
 	}
+}
+
+func hostNetworkPrerequisite(name, where string) state.Prerequisite {
+	p := state.Prerequisite{Kind: state.PrerequisiteNodeSetting}
+	if sched.IsAddress(name) {
+		p.Summary = fmt.Sprintf("No suitable node has the address %s, at which a port is published. Bring up its "+
+			"interface, or publish the port at an address of a node.", name)
+		return p
+	}
+
+	p.Summary = fmt.Sprintf("No suitable node has host network %q. Adjust its range, and configure %s:", name, where)
+	p.Config = labeledSetting("host_network", name, "cidr", exampleRange)
+	return p
 }
 
 // Suits returns whether a node has the pool, datacenter, drivers and attributes that a group requires.

@@ -237,7 +237,8 @@ func (p *nodePlan) remainder(d *demand, chosen []*state.Node) (s sched.Shortfall
 			_, _, known := p.settingFor(k)
 			return known
 		})
-		return sched.Shortfall{Nodes: d.Nodes, Drivers: rest.Drivers, Constraints: rest.Constraints}
+		return sched.Shortfall{Nodes: d.Nodes, Drivers: rest.Drivers, Constraints: rest.Constraints,
+			HostNetworks: rest.HostNetworks}
 	}
 	for _, n := range p.nodes {
 		if d.unmet(n.Node) == 0 {

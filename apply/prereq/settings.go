@@ -58,7 +58,9 @@ func (c *checker) settingsFor(job *state.Job, s *sched.Shortfall) settings {
 		}
 	}
 	for _, name := range s.HostNetworks {
-		out[prefixNetwork+name] = c.rangeFor(name)
+		if !sched.IsAddress(name) {
+			out[prefixNetwork+name] = exampleRange
+		}
 	}
 	return out
 }

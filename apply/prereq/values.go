@@ -1,7 +1,6 @@
 package prereq
 
 import (
-	"net/netip"
 	"regexp"
 	"regexp/syntax"
 	"slices"
@@ -79,33 +78,6 @@ func sample(re *syntax.Regexp) (text string) {
 	return text
 }
 
-// exampleRange stands for the range of a host network that cannot be guessed.
+// exampleRange stands for the range of a host network, which jobs do not state. It matches no real address, because a
+// guess could publish a private port to the internet.
 const exampleRange = "192.0.2.0/24"
-
-// rangeFor guesses the range of a host network, which jobs do not state. Unless the name is a well-known one, it is the
-// subnet of the nodes' addresses, provided that those are private and so expose no port to the internet.
-func (c *checker) rangeFor(name string) string {
-	switch name = strings.ToLower(name); {
-	case slices.Contains([]string{"lo", "local", "localhost"}, name) || strings.Contains(name, "loopback"):
-		return "127.0.0.1/32"
-	case strings.Contains(name, "tailscale") || name == "tailnet":
-		return "100.64.0.0/10"
-	}
-	var subnet netip.Prefix
-	for n := range c.snap.Nodes() {
-		ip, err := netip.ParseAddr(n.HostIP)
-		if err != nil || !ip.Is4() || !ip.IsPrivate() {
-			return exampleRange
-		}
-		if !subnet.IsValid() {
-			subnet = netip.PrefixFrom(ip, 24).Masked()
-		}
-		for !subnet.Contains(ip) {
-			subnet = netip.PrefixFrom(subnet.Addr(), subnet.Bits()-1).Masked()
-		}
-	}
-	if subnet.Bits() < 16 {
-		return exampleRange
-	}
-	return subnet.String()
-}

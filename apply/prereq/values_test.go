@@ -1,6 +1,7 @@
 package prereq
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/state"
@@ -19,16 +20,16 @@ func TestSatisfyingValue(t *testing.T) {
 	}
 }
 
-func TestRangeOfHostNetwork(t *testing.T) {
-	for _, c := range [][4]string{
-		{"lan", "192.168.1.5", "192.168.1.9", "192.168.1.0/24"}, {"lan", "10.0.1.5", "10.0.2.5", "10.0.0.0/22"},
-		{"lan", "10.0.1.5", "192.168.1.9", exampleRange}, {"private", "203.0.113.1", "203.0.113.2", exampleRange},
-		{"localhost", "10.0.1.5", "10.0.1.6", "127.0.0.1/32"},
-	} {
-		snap := cluster(t, func(n *state.Node) { n.HostIP = map[string]string{"n1": c[1], "n2": c[2]}[n.Name] })
-		if got := (&checker{snap: snap}).rangeFor(c[0]); got != c[3] {
-			t.Errorf("%v: got %s", c, got)
-		}
+func TestAddressNeedsNoConfiguration(t *testing.T) {
+	web := job(t, "web", "", "network {\nport \"http\" { host_network = \"10.8.0.1\" }\n}", "")
+	got := check(cluster(t, nil), web)
+	if len(got) != 1 || got[0].Config != "" || !strings.Contains(got[0].Summary, "the address 10.8.0.1") {
+		t.Errorf("without the address: got %+v", got)
+	}
+
+	hasAddress := func(n *state.Node) { n.HostNetworks = map[string]string{"10.8.0.1": "10.8.0.1"} }
+	if got := check(cluster(t, hasAddress), web); len(got) > 0 {
+		t.Errorf("with the address: got %+v", got)
 	}
 }
 

@@ -31,7 +31,7 @@ services:
 		t.Fatal(diags)
 	}
 	for name, want := range map[string]string{ // modes, static ports, dynamic ports, aliases
-		"web": "[bridge] [{http 80 8080 ip-192-0-2-5 tcp} {web 81 8081 loopback tcp}] " +
+		"web": "[bridge] [{http 80 8080 192.0.2.5 tcp} {web 81 8081 loopback tcp}] " +
 			"[{http-9000 0 9000  tcp}] [web]",
 		"my_db": "[bridge] [] [] [my_db pg.local database]",
 		"agent": "[host] [] [] []",

@@ -19,7 +19,7 @@ type port struct {
 	label       string // for an unpublished port, its number
 	number      int    // port on the node; 0 for a dynamic port
 	to          int    // port that the service listens on
-	hostNetwork string // host network that it is published on; empty for the node's address
+	hostNetwork string // host network or address that it is published on; empty for the node's address
 	published   bool
 	protocol    string // "tcp" or "udp"; empty for both
 	inferred    bool   // the service does not declare it, but another one refers to it
@@ -210,8 +210,7 @@ func (c *converter) published(s *service, p types.ServicePortConfig) port {
 		out.hostNetwork = "loopback"
 		c.note(at, "the job file uses 127.0.0.1 instead of "+p.HostIP)
 	default:
-		out.hostNetwork = "ip-" + dnsName(ip.String())
-		c.prereqs.Networks[out.hostNetwork] = ip.String() + "/32"
+		out.hostNetwork = ip.String()
 	}
 	return out
 }

@@ -224,7 +224,7 @@ func (c *converter) writeStaticPorts(w *workload, network *hclgen.Body) {
 	}
 }
 
-// hostNetwork returns the name of the host network with a port's hostIP, or "" for the node's address.
+// hostNetwork returns the host network for a port's hostIP, or "" for the node's address.
 func (c *converter) hostNetwork(p containerPort) string {
 	if p.HostIP == "" || p.HostIP == privateNetwork {
 		return p.HostIP
@@ -235,10 +235,11 @@ func (c *converter) hostNetwork(p containerPort) string {
 		c.fail(p.field("hostIP"), "invalid value", "write an IP address")
 	case ip.IsLoopback():
 		return "loopback"
-	case !ip.IsUnspecified():
-		name := dnsLabel("ip-"+ip.String(), 63)
-		c.prereqs.Networks[name] = netip.PrefixFrom(ip, ip.BitLen()).String()
-		return name
+	case ip.IsUnspecified():
+	case ip.Unmap().Is4():
+		return ip.Unmap().String()
+	default:
+		c.fail(p.field("hostIP"), "ports are published on IPv4 only", "write an IPv4 address of the node")
 	}
 	return ""
 }

@@ -137,7 +137,7 @@ func (c *Catalog) addNodes(prev *Catalog, snap *state.Snapshot) {
 		if row.source != n || row.Server != server {
 			row = node{source: n, CatalogNode: &api.CatalogNode{
 				ID: n.ID, Name: n.Name, Datacenter: n.Datacenter, Address: n.HostIP, HTTPAddr: n.HTTPAddr,
-				OtherAddresses: slices.Sorted(maps.Values(n.HostNetworks)), Meta: n.Meta,
+				OtherAddresses: namedAddresses(n), Meta: n.Meta,
 				Server: server, Client: true, Down: n.Status == state.NodeStatusDown,
 			}}
 			row.Hash = hashOf(row.CatalogNode)
@@ -205,4 +205,16 @@ func (c *Catalog) Diff(hashes []uint64) *api.CatalogUpdate {
 	}
 	u.Removed = slices.Collect(maps.Keys(unmatched))
 	return &u
+}
+
+// namedAddresses returns a node's addresses in its named host networks. Its others, such as those of Docker's bridges,
+// may belong to strangers in the network of another node.
+func namedAddresses(n *state.Node) (all []string) {
+	for name, addr := range n.HostNetworks {
+		if name != addr {
+			all = append(all, addr)
+		}
+	}
+	slices.Sort(all)
+	return all
 }

@@ -4,8 +4,7 @@ import "slices"
 
 // Prerequisites lists what the agents' configuration must allow before nodes accept the job.
 type Prerequisites struct {
-	Volumes    map[string]bool   // host volumes by name
-	Networks   map[string]string // the CIDR of each host network
+	Volumes    map[string]bool // host volumes by name
 	Caps       []string
 	Devices    []string
 	Privileged bool
@@ -15,19 +14,16 @@ type Prerequisites struct {
 
 // NewPrerequisites returns an empty list.
 func NewPrerequisites() *Prerequisites {
-	return &Prerequisites{Volumes: map[string]bool{}, Networks: map[string]string{}}
+	return &Prerequisites{Volumes: map[string]bool{}}
 }
 
 // Config returns the required agent configuration, which may be empty.
 func (p *Prerequisites) Config(defaultCaps []string) []byte {
 	var top Body
-	if len(p.Volumes) > 0 || len(p.Networks) > 0 {
+	if len(p.Volumes) > 0 {
 		client := top.Block("client")
 		for _, name := range sorted(p.Volumes) {
 			client.Block("host_volume", name).Set("path", "/srv/"+name)
-		}
-		for _, name := range sorted(p.Networks) {
-			client.Block("host_network", name).Set("cidr", p.Networks[name])
 		}
 	}
 	if p.HostPaths || p.Privileged || p.Unconfined || len(p.Caps) > 0 || len(p.Devices) > 0 {
