@@ -9,6 +9,9 @@
 // Conntrack binds each connection to one endpoint. The package balances unanswered attempts again, and resets the
 // connections to lost allocations.
 //
+// The firewalls of other programs get rules that accept the traffic of pods (pass_rules.go), and their explicit denials
+// are copied for published ports (denials.go).
+//
 //	netleader       derives the NetTable on servers; the leader also moves floating IPs and maintains relays
 //	netnode         polls that table on a node, and passes it to this package and to the edge
 //	edge            is the unprivileged process that serves DNS, and runs the ingress and the gateway of regions

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"os"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -15,28 +13,31 @@ import (
 )
 
 // A packet must pass every table. Docker's table drops unknown traffic and firewalld's rejects it, even if Drover's
-// table accepts it. Their chains therefore get rules that accept the packets that Drover has marked. See planPassRules.
+// table accepts it. Their chains therefore get rules that accept Drover's packets. See passTraffic and planPassRules.
 
 // Agents of all versions find those rules by their comments, which must not change.
 const (
-	passComment     = "drover: pods"     // accepts passMark
-	internalComment = "drover: internal" // accepts internalMark
-	jumpComment     = "drover: user"     // sends passMark to dockerUserChain
+	passComment     = "drover: pods"     // accepts what a default policy must not drop
+	internalComment = "drover: internal" // accepts passTraffic.internal
+	jumpComment     = "drover: user"     // sends passTraffic.forward to dockerUserChain
 )
 
 func isPassRule(w nft.Written) bool {
 	return w.Comment == passComment || w.Comment == internalComment || w.Comment == jumpComment
 }
 
-// passRuleBody returns the rule that has one of those comments.
-func passRuleBody(comment string) nft.Rule {
-	switch comment {
-	case internalComment:
-		return nft.Join(nft.Marked(internalMark), nft.Accept)
-	case jumpComment:
-		return nft.Join(nft.Marked(passMark), nft.Jump(dockerUserChain))
+// dialectOf returns the form that rules must have in the table of a base chain.
+func dialectOf(t nft.Table, base nft.Chain) nft.Dialect {
+	ofIptables := slices.Contains([]string{"filter", "mangle", "raw", "security"}, t.Name) &&
+		slices.Contains([]string{"INPUT", "FORWARD", "OUTPUT"}, base.Name)
+
+	switch {
+	case t.Family == unix.NFPROTO_INET:
+		return nft.DialectInet
+	case ofIptables:
+		return nft.DialectIptables
 	}
-	return nft.Join(nft.Marked(passMark), nft.Accept)
+	return nft.DialectIP
 }
 
 // iptablesForward is the forward chain of iptables, which creates it only when it first gets a rule or a policy.
@@ -70,7 +71,31 @@ func (r *ruleset) insertPassRules(tables []string) (chains []string, err error) 
 		chains = append(chains, opened...)
 		return err
 	})
+	r.passFailed = err != nil || r.passFailed && tables != nil
 	return chains, err
+}
+
+// prepareFirewall makes the rules of other programs ready for a desired state, before that is applied. Inspections
+// report and retry a failure, which must not keep pods from starting. n.mu must be held.
+func (n *Network) prepareFirewall(desired *desiredState) {
+	r := n.ruleset
+	if err := r.writeDenials(desired.publishedPorts()); err != nil {
+		r.denials.err = err
+	}
+
+	regions := desired.regions
+	regions.failover = regions.failover || r.regions.failover // see ruleset.apply
+	traffic := n.cfg.passTraffic(regions, desired.relays())
+	if traffic.equal(r.traffic) {
+		return
+	}
+
+	r.traffic = traffic
+	if r.marks {
+		r.current = nil
+	}
+	chains, _ := r.insertPassRules(nil) // sets passFailed
+	n.reportOpened(chains, nft.Foreign{})
 }
 
 func (r *ruleset) tryPassRules(tables []string) (chains []string, err error) {
@@ -116,7 +141,7 @@ func (r *ruleset) updatePassRules(t nft.Table, bases []nft.Chain, owned bool) (a
 		return nil, nil
 	}
 
-	plan := planPassRules(bases, rules)
+	plan := planPassRules(t, bases, rules, r.traffic)
 	var changes []nft.Change
 	if slices.Contains(bases, iptablesForward) && slices.Contains(plan.opened, iptablesForward.Name) {
 		changes = append(changes, t.AddChain(iptablesForward)) // keeps an existing chain and its policy
@@ -126,9 +151,9 @@ func (r *ruleset) updatePassRules(t nft.Table, bases []nft.Chain, owned bool) (a
 	}
 	for _, p := range plan.insert {
 		if p.after == nil {
-			changes = append(changes, t.InsertRule(p.chain, p.comment, passRuleBody(p.comment)))
+			changes = append(changes, t.InsertRule(p.chain, p.comment, p.body()))
 		} else {
-			changes = append(changes, t.InsertRuleAfter(*p.after, p.comment, passRuleBody(p.comment)))
+			changes = append(changes, t.InsertRuleAfter(*p.after, p.comment, p.body()))
 		}
 	}
 	return plan.opened, r.conn.Commit(changes...)
@@ -169,10 +194,9 @@ func (n *Network) watchRules(commits iter.Seq[nft.Foreign]) {
 		}
 	}
 	check(nft.Foreign{}) // covers changes made before the watch started
-	if legacyTables, err := os.ReadFile("/proc/net/ip_tables_names"); err == nil &&
-		strings.Contains(string(legacyTables), "filter") {
-		n.cfg.Log.Warn("this machine has iptables-legacy rules, which Drover cannot manage; if they drop forwarded " +
-			"packets, `drover doctor` prints a rule that accepts pod traffic")
+	if nft.HasLegacyRules() {
+		n.cfg.Log.Warn("this machine has iptables-legacy rules, which Drover cannot change; if they drop forwarded " +
+			"packets, `drover doctor` prints the rules that accept pod traffic")
 	}
 	for commit := range commits {
 		check(commit)
@@ -192,20 +216,31 @@ func (n *Network) handleForeignCommit(commit nft.Foreign) error {
 // restoreRules undoes the effects of one transaction of another program, or of any number of transactions if the
 // program is unknown. n.mu must be held.
 func (n *Network) restoreRules(commit nft.Foreign) error {
-	if commit.Program == "" || slices.Contains(commit.Tables, table.Name) {
+	touches := func(t nft.Table) bool { return commit.Program == "" || slices.Contains(commit.Tables, t.Name) }
+	n.ruleset.followFirewall(touches(denialTable))
+	if touches(table) {
 		n.ruleset.current = nil
+	}
+	if n.ruleset.current == nil {
 		if err := n.sync(); err != nil {
 			return err
 		}
-		if commit.Program != "" {
-			n.cfg.Event("Network Repaired",
-				fmt.Sprintf("%s changed the nftables rules of the pod network. They have been restored.", commit))
-		}
 	}
+	if commit.Program != "" && touches(table) {
+		n.cfg.Event("Network Repaired",
+			fmt.Sprintf("%s changed the nftables rules of the pod network. They have been restored.", commit))
+	}
+
 	chains, err := n.ruleset.insertPassRules(commit.Tables)
 	if err != nil {
 		return fmt.Errorf("allow pod traffic in other programs' nftables chains: %w", err)
 	}
+	n.reportOpened(chains, commit)
+	return nil
+}
+
+// reportOpened reports the chains that have got their first pass rules after a transaction.
+func (n *Network) reportOpened(chains []string, commit nft.Foreign) {
 	for _, c := range chains {
 		if commit.Program == "" {
 			n.cfg.Log.Info("inserted a rule that allows pod traffic into another program's chain", "chain", c)
@@ -215,5 +250,4 @@ func (n *Network) restoreRules(commit nft.Foreign) error {
 			fmt.Sprintf("%s added rules to chain %s that may block pod traffic. Drover inserted a rule that allows it.",
 				commit, c))
 	}
-	return nil
 }

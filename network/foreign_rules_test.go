@@ -73,7 +73,7 @@ func TestRulesAreRestoredAfterForeignChanges(t *testing.T) {
 	}
 
 	out, err := exec.Command("iptables", "-S", "FORWARD").CombinedOutput()
-	if want := `--mark 0x1000/0x1000 -m comment --comment "drover: pods" -j ACCEPT`; !strings.Contains(string(out), want) {
+	if want := `-d 10.64.0.0/10 -m comment --comment "drover: pods" -j ACCEPT`; !strings.Contains(string(out), want) {
 		t.Errorf("iptables does not list the pass rule: %s, %v", out, err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -70,15 +71,16 @@ func (c Config) forwardGuard(o *observed) (guard forwardGuard) {
 }
 
 // rules returns the rules of forwardGuardChain.
-func (g forwardGuard) rules() []nft.Rule {
+func (g forwardGuard) rules(pods netip.Prefix) []nft.Rule {
 	if len(g) == 0 {
 		return nil
 	}
 
 	rules := []nft.Rule{
-		nft.Join(nft.Marked(passMark), nft.Return),
+		nft.Join(nft.In(nft.Source, pods), nft.Return),
+		nft.Join(nft.In(nft.Destination, pods), nft.Return),
 		nft.Join(nft.Begun, nft.Return),
-		nft.Join(nft.Led, nft.Return), // a port that another program publishes
+		nft.Join(nft.Led, nft.Return), // a TCP ingress port, or a port that another program publishes
 	}
 	for _, l := range g {
 		if l.bridge { // with br_netfilter, the frames that a bridge switches also pass this chain

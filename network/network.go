@@ -48,6 +48,9 @@ type Config struct {
 	Busy       func() // called when BusyPorts, Condition or Transport changes; must not block; may be nil
 	// LoopbackPorts returns the current Pod.Loopback of all pods by allocation ID. It may be nil.
 	LoopbackPorts func() map[string][]LoopbackPort
+	// ClosedPorts returns the ports of all allocations, with or without a pod, that accept only the cluster. It may
+	// be nil.
+	ClosedPorts func(*state.NetTable) []state.AllocPort
 	// Reserved reports whether a port belongs to another program, even while that does not listen. Such a port is not
 	// published. ReservationsChanged must be called when the result changes. It may be nil.
 	Reserved func(protocol string, addr netip.AddrPort) bool
@@ -107,6 +110,7 @@ type Network struct {
 	redirected map[uint16][]netip.Addr // as of the last sync; replaced, never modified
 	listeners  []listener              // the host processes on those ports
 	busy       []string
+	closed     []state.AllocPort // as of the last sync
 	hostPorts  hostPorts
 
 	dial        func(ctx context.Context, addr string) (net.Conn, error) // probes an endpoint
@@ -182,6 +186,7 @@ func (n *Network) open() (err error) {
 	if o, err := observe(n.cfg, 0); err == nil { // otherwise, the first inspection adds the guard
 		n.ruleset.guard = n.cfg.forwardGuard(o)
 	}
+	n.ruleset.followFirewall(true)
 	if err := n.sync(); err != nil {
 		return err
 	}
@@ -336,6 +341,9 @@ func (n *Network) sync() (err error) {
 	if !n.cfg.isPublic(n.table) {
 		n.remapper.addTo(&desired)
 	}
+	if err := n.addClosedPorts(&desired); err != nil {
+		return err
+	}
 	if err := n.addIsolation(&desired); err != nil {
 		return err
 	}
@@ -345,6 +353,7 @@ func (n *Network) sync() (err error) {
 	}
 	desired.requireEdge(listeners)
 	busy := desired.exemptHostPorts(n.cfg, slices.Concat(listeners, n.absentListeners()))
+	n.prepareFirewall(&desired)
 	if err := n.ruleset.apply(desired); err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (c Config) outgoingChains() []chainSpec {
 	}
 
 	return []chainSpec{
-		{nft.Chain{Name: "limit", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -170}, rules(
+		{nft.Chain{Name: "limit-pods", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -170}, rules(
 			nft.Known(setPods, nft.Source, nft.Destination),
 			nft.Known(setReachable, nft.Source, nft.Destination),
 			nft.Join(reachesCluster, nft.In(nft.Destination, c.Range)),

@@ -24,26 +24,40 @@ type passRule struct {
 	after   *nft.Written // the other program's rule that precedes it; nil at the start of the chain
 }
 
+// plannedRule is one of the rules at the position of a passRule.
+type plannedRule struct {
+	passRule
+	match   nft.Match
+	dialect nft.Dialect
+}
+
+func (p plannedRule) body() nft.Rule {
+	if p.comment == jumpComment {
+		return nft.Join(p.match.Rule(p.dialect), nft.Do(nft.ActionJump, dockerUserChain))
+	}
+	return nft.Join(p.match.Rule(p.dialect), nft.Accept)
+}
+
 // passPlan holds the changes to one table.
 type passPlan struct {
-	insert []passRule
+	insert []plannedRule
 	remove []nft.Written
 	opened []string // the base chains that get their first pass rule
 }
 
 // planPassRules returns the changes that give a table the pass rules that it needs, and no others.
 //
-// An input chain starts with the rule for passMark, which there covers the tunnels and DNS. A forward chain starts with
-// the rule for internalMark, and has the rule for passMark between its explicit rules and its default policy. Explicit
-// rules therefore apply to published ports and to the connections that tasks open to other networks. An output
-// chain has only that last rule, which there covers the node's own packets to pods.
+// An input chain starts with the rules for the tunnels and DNS. A forward chain starts with those for internal traffic,
+// and has the others between its explicit rules and its default policy. Explicit rules therefore apply to published
+// ports and to the connections that tasks open to other networks. An output chain has a rule only at that last
+// position, for the node's own packets to pods.
 //
-// Only a running Docker calls dockerUserChain. Without it, a rule after the one for internalMark does so.
-func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
+// Only a running Docker calls dockerUserChain. Without it, rules after those for internal traffic do so.
+func planPassRules(t nft.Table, bases []nft.Chain, rules []nft.Written, traffic passTraffic) (plan passPlan) {
 	chains, existing := splitRules(rules)
 	refuses := slices.ContainsFunc(rules, func(w nft.Written) bool { return w.Refuses })
 
-	var wanted []passRule
+	var wanted []plannedRule
 	for _, base := range bases {
 		if !base.Drops && !refuses {
 			continue
@@ -54,8 +68,11 @@ func planPassRules(bases []nft.Chain, rules []nft.Written) (plan passPlan) {
 			plan.opened = append(plan.opened, base.Name)
 		}
 		for _, p := range needed {
-			if !slices.Contains(wanted, p) { // several base chains may continue in the same chain
-				wanted = append(wanted, p)
+			for _, match := range traffic.matchesOf(p, base) {
+				rule := plannedRule{p, match, dialectOf(t, base)}
+				if !slices.Contains(wanted, rule) { // several base chains may continue in the same chain
+					wanted = append(wanted, rule)
+				}
 			}
 		}
 	}
@@ -100,9 +117,11 @@ func firstIn(existing []existingRule, chain string) int {
 }
 
 // inPlace reports whether a table has exactly the wanted rules, which are distinct.
-func inPlace(existing []existingRule, wanted []passRule) bool {
-	missing := func(p passRule) bool {
-		return !slices.ContainsFunc(existing, func(e existingRule) bool { return e.passRule == p })
+func inPlace(existing []existingRule, wanted []plannedRule) bool {
+	missing := func(p plannedRule) bool {
+		return !slices.ContainsFunc(existing, func(e existingRule) bool {
+			return e.passRule == p.passRule && e.written.Is(p.body())
+		})
 	}
 	return len(existing) == len(wanted) && !slices.ContainsFunc(wanted, missing)
 }

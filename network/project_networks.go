@@ -157,7 +157,9 @@ func (d *desiredState) publishedPods(cfg Config) map[netip.Addr]bool {
 	return pods
 }
 
-// visits matches the connections that addVisitors allows. The pod's own address and its services stay closed to them.
-func (c Config) visits() nft.Rule {
-	return nft.Join(nft.Known(setVisitors, nft.Source, nft.Destination), nft.AskedOutside(c.Range))
+// visits matches the connections of a protocol that addVisitors allows. The pod's own address, its services and its
+// closed ports stay closed to them.
+func (c Config) visits(p transportProtocol) nft.Rule {
+	return nft.Join(nft.Protocol(p.number), nft.Known(setVisitors, nft.Source, nft.Destination),
+		nft.AskedOutside(c.Range), nft.NotAsked(setClosedPrefix+p.name))
 }

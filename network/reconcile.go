@@ -77,7 +77,7 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	if c.Fault == "" {
 		c = n.routeCondition(o)
 	}
-	c.Fault = cmp.Or(c.Fault, n.ruleset.ownedTableFault(), n.loopbackFault())
+	c.Fault = cmp.Or(c.Fault, n.ruleset.ownedTableFault(), n.ruleset.denials.fault(), n.loopbackFault())
 	n.publishCondition(c)
 	return next
 }
@@ -142,19 +142,24 @@ func (n *Network) repairDrifts(ctx context.Context, found []drift) (c Condition)
 }
 
 // reconcileRules rewrites the rules if there was an nftables transaction that watchRules has not handled, if the
-// last attempt to write them failed, or if a host port has expired.
+// last attempt to write them failed, if a host port has expired, or if an in-place update has closed a port.
 func (n *Network) reconcileRules() error {
 	foreign, err := n.ruleset.conn.ForeignCommits()
 	if err != nil {
 		return fmt.Errorf("read the generation of the nftables rules: %w", err)
 	}
-	if foreign != n.foreignCommits {
+	if foreign != n.foreignCommits || n.ruleset.passFailed {
 		if err := n.restoreRules(nft.Foreign{}); err != nil {
 			return err
 		}
 		n.foreignCommits = foreign
 	}
-	if n.syncErr != nil || n.hostPorts.hasExpired(time.Now()) {
+	if n.ruleset.denials.mayBeOutdated(time.Now()) {
+		n.ruleset.followFirewall(false)
+	}
+
+	portsChanged := n.hostPorts.hasExpired(time.Now()) || !slices.Equal(n.closed, n.closedPorts())
+	if n.syncErr != nil || n.ruleset.current == nil || portsChanged {
 		return n.sync()
 	}
 	return nil

@@ -46,14 +46,11 @@ func (r regionRules) byChain(c Config) map[string][]nft.Rule {
 		}
 		rules["lead-own"] = []nft.Rule{nft.Join(failsOver, tunnel)}
 		rules["receive"] = []nft.Rule{
-			nft.Join(toEdge, nft.Led, nft.Mark(passMark), nft.Return),
+			nft.Join(toEdge, nft.Led, nft.Return),
 			nft.Join(toEdge, nft.Reset),
 		}
 	}
 
-	if r.gateway {
-		rules["receive"] = append(rules["receive"], nft.Join(tcp, nft.To(state.DefaultGatewayPort), nft.Mark(passMark)))
-	}
 	return rules
 }
 

@@ -14,20 +14,9 @@ import (
 var table = nft.Table{Family: unix.NFPROTO_IPV4, Name: "drover"}
 
 const (
-	// passMark marks the packets that the default policies of other programs' chains must not drop.
-	passMark = 0x1000
-	// internalMark marks the forwarded packets that their explicit rules must not drop either: those between pods, and
-	// the replies in connections that the rules have allowed. It includes passMark.
-	internalMark = passMark | 0x800
-)
-
-const (
 	overlayPort = state.OverlayPort // the UDP port of the VXLAN overlay
 	dnsPort     = 53
 )
-
-// lastPriority is the priority of a chain that follows the chains of other programs.
-const lastPriority = 1 << 20
 
 // chainSpec is a chain with its rules.
 type chainSpec struct {
@@ -38,7 +27,7 @@ type chainSpec struct {
 // sets returns the sets and maps that the rules look up. computeDesired determines their elements.
 func sets() []nft.Set {
 	addressAndPort := nft.Type(nft.TypeAddress, nft.TypePort)
-	return []nft.Set{
+	return append([]nft.Set{
 		nft.Slots("slots"),
 		{Name: "services", KeyType: addressAndPort, KeySize: 8, ValueType: nft.Verdict, ValueSize: 16},
 		{Name: mapReplicas, KeyType: nft.TypeAddress, KeySize: 4, ValueType: nft.TypeAddress, ValueSize: 4},
@@ -58,14 +47,13 @@ func sets() []nft.Set {
 		{Name: setReachable, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
 		{Name: setFailover, KeyType: addressAndPort, KeySize: 8},
 		{Name: setFailoverCallers, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress, nft.TypePort), KeySize: 12},
-	}
+	}, closedPortSets()...)
 }
 
 // chains returns the static chains, which do not depend on the number of services and pods. The kernel cannot change
 // the hook or priority of a chain, so such a change requires a new name. Otherwise the names must stay the same,
 // because an upgraded agent adopts the existing table.
 func (c Config) chains() []chainSpec {
-	subnet := state.PodPrefix(c.Range, c.Number)
 	self := state.PodAddr(c.Range, c.Number, 0)
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
 	tcp := nft.Protocol(unix.IPPROTO_TCP)
@@ -77,7 +65,6 @@ func (c Config) chains() []chainSpec {
 	resolver := netip.PrefixFrom(netip.MustParseAddr(state.ResolverAddr), 32)
 	dnsQuery := nft.In(nft.Destination, resolver)
 	dnsResponse := nft.In(nft.Source, resolver)
-	toPods := nft.In(nft.Destination, c.Range)
 
 	// Unassigned addresses of the range, such as services without endpoints and deleted pods, are routed to lo. They
 	// are rejected there so that clients fail immediately.
@@ -96,6 +83,7 @@ func (c Config) chains() []chainSpec {
 	transit := slices.Concat(c.transitRules(nft.NotInBy("lo"), nft.NotInBy(c.wireguardName()), nft.Drop),
 		c.transitRules(nft.NoTrack))
 	dnat := c.dnatRules()
+	closedToPods, closedToHost := c.closedPortRules()
 	failures := append(c.unansweredRules(), resetRules()...)
 	return append([]chainSpec{
 		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, append([]nft.Rule{
@@ -117,13 +105,10 @@ func (c Config) chains() []chainSpec {
 		{nft.Chain{Name: "lead", Kind: "nat", Hook: unix.NF_INET_PRE_ROUTING, Priority: -100},
 			// The kernel responds to pings to the node's address in the range (see probePath).
 			append([]nft.Rule{nft.Join(ping, nft.In(nft.Destination, netip.PrefixFrom(self, 32)), nft.Lead(c.HostIP))},
-				dnat...)},
+				slices.Concat(closedToPods, dnat)...)},
 		{nft.Chain{Name: "lead-own", Kind: "nat", Hook: unix.NF_INET_LOCAL_OUT, Priority: -100}, dnat},
-		{nft.Chain{Name: "pass-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: -90},
-			[]nft.Rule{nft.Join(toPods, nft.Mark(passMark))}},
-		// After the output hook, the mark would make the node an external client, and exempt it from input rules.
-		{nft.Chain{Name: "unmark-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: lastPriority},
-			[]nft.Rule{nft.Join(toPods, nft.Unmark(passMark))}},
+		// Only markRules fills this chain.
+		{nft.Chain{Name: "pass-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: -90}, nil},
 		{nft.Chain{Name: "refuse-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: 0},
 			// After DNAT, the output link is still the one for the original destination.
 			slices.Concat(failures, []nft.Rule{
@@ -135,40 +120,22 @@ func (c Config) chains() []chainSpec {
 		{nft.Chain{Name: "pass", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -150},
 			slices.Concat(reject, c.passRules())},
 		{nft.Chain{Name: forwardGuardChain, Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -140}, nil},
-		{nft.Chain{Name: "receive", Kind: "filter", Hook: unix.NF_INET_LOCAL_IN, Priority: -150}, []nft.Rule{
-			nft.Join(overlay, nft.Unknown(setNodes, nft.Source), nft.Drop),
-			nft.Join(overlay, nft.Mark(passMark)),
-			nft.Join(encrypted, nft.Mark(passMark)),
-			nft.Join(ping, nft.Led, nft.Mark(passMark)),
-			nft.Join(nft.In(nft.Source, subnet), udp, nft.To(dnsPort), nft.Mark(passMark)),
-			nft.Join(nft.In(nft.Source, subnet), tcp, nft.To(dnsPort), nft.Mark(passMark)),
-			// The node's own DNS responses are untracked, so other programs' conntrack rules would reject them.
-			nft.Join(dnsResponse, nft.Mark(passMark)),
-		}},
+		{nft.Chain{Name: "receive", Kind: "filter", Hook: unix.NF_INET_LOCAL_IN, Priority: -150},
+			append([]nft.Rule{nft.Join(overlay, nft.Unknown(setNodes, nft.Source), nft.Drop)}, closedToHost...)},
 		{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, c.snatRules()},
 		{nft.Chain{Name: "confine", Kind: "filter", Hook: unix.NF_INET_POST_ROUTING, Priority: 200},
 			c.confineOutgoing()},
 	}, c.outgoingChains()...)
 }
 
-// passRules returns the rules that mark forwarded packets for the chains of other programs.
+// passRules returns the rules for the packets of pods that are about to be forwarded.
 func (c Config) passRules() []nft.Rule {
-	tcp := nft.Protocol(unix.IPPROTO_TCP)
 	overlay := nft.Join(nft.Protocol(unix.IPPROTO_UDP), nft.To(overlayPort))
 	return []nft.Rule{
 		// A pod must not impersonate a node.
 		nft.Join(nft.In(nft.Source, c.Range), overlay, nft.Drop),
 		nft.Join(nft.In(nft.Source, c.Range), nft.Clamp),
 		nft.Join(nft.In(nft.Destination, c.Range), nft.Clamp),
-		nft.Join(nft.In(nft.Source, c.Range), nft.Mark(passMark)),
-		nft.Join(nft.In(nft.Destination, c.Range), nft.Mark(passMark)),
-		nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Destination), nft.Mark(passMark)),
-		nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Source), nft.Mark(passMark)),
-		nft.Join(nft.Marked(passMark), nft.Reply, nft.Mark(internalMark)),
-		// An outside client of a published port may forge the address of a pod.
-		nft.Join(nft.Led, nft.NotInByPrefix(c.podLinkPrefix()), nft.NotInBy(overlayLink),
-			nft.NotInBy(c.wireguardName()), nft.Return),
-		nft.Join(nft.In(nft.Source, c.Range), nft.In(nft.Destination, c.Range), nft.Mark(internalMark)),
 	}
 }
 
@@ -200,9 +167,10 @@ func (c Config) snatRules() []nft.Rule {
 		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.From(self)),
 		nft.Join(nft.In(nft.Source, loopback), nft.In(nft.Destination, subnet), nft.From(self)),
 		// The pod's node cannot tell that a published port was used, unless the client looks like an external one.
-		nft.Join(c.visits(), nft.NotIn(nft.Destination, subnet), nft.From(c.podAddr(externalSlot))),
+		nft.Join(c.visits(protocolTCP), nft.NotIn(nft.Destination, subnet), nft.From(c.podAddr(externalSlot))),
+		nft.Join(c.visits(protocolUDP), nft.NotIn(nft.Destination, subnet), nft.From(c.podAddr(externalSlot))),
 		// External clients must not look like the node.
-		nft.Join(toRemotePods, nft.Marked(passMark), nft.From(c.podAddr(externalSlot))),
+		nft.Join(toRemotePods, nft.Received, nft.From(c.podAddr(externalSlot))),
 		nft.Join(toRemotePods, nft.From(self)),
 		nft.Join(nft.In(nft.Source, subnet), nft.NotIn(nft.Destination, c.Range), nft.Masquerade),
 		nft.Join(nft.Led, nft.Protocol(unix.IPPROTO_TCP), nft.KnownPort(setRelayed, nft.Destination), nft.Masquerade),
@@ -271,7 +239,8 @@ func (c Config) networkPolicyRules() []nft.Rule {
 		nft.Join(nft.Begun, nft.Return),
 		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.Return), // the pod itself
 		nft.Join(nft.Known(setAllowed, nft.Source, nft.Destination), nft.Return),
-		nft.Join(c.visits(), nft.Return),
+		nft.Join(c.visits(protocolTCP), nft.Return),
+		nft.Join(c.visits(protocolUDP), nft.Return),
 		nft.Join(slot(0), nft.Return), // a node
 		nft.Join(slot(externalSlot), allowsIngress, nft.Return),
 		nft.Join(nft.NotIn(nft.Source, c.Range), allowsIngress, nft.Return),

@@ -23,7 +23,12 @@ type ruleset struct {
 	regions regionRules
 	guard   forwardGuard
 
-	blockedBy map[nft.Table]bool // whether each table that another process owns blocks pods
+	traffic    passTraffic
+	passFailed bool               // the pass rules may not match traffic
+	marks      bool               // see passMark
+	blockedBy  map[nft.Table]bool // whether each table that another process owns blocks pods
+	denials    denials
+	closedIPv6 []nft.Change // the rules of tableIPv6
 }
 
 // rulesetState mirrors the dynamic part of the nftables table.
@@ -71,6 +76,10 @@ func (r *ruleset) apply(desired desiredState) error {
 	desired.regions.failover = desired.regions.failover || r.regions.failover
 	if desired.regions != r.regions {
 		r.regions, r.current = desired.regions, nil
+	}
+
+	if err := r.closeIPv6(desired, r.current == nil); err != nil {
+		return err
 	}
 
 	var changed map[hostPort]bool
@@ -307,7 +316,12 @@ func (r *ruleset) staticRules() []nft.Change {
 	}
 
 	first := r.regions.byChain(r.cfg)
-	first[forwardGuardChain] = r.guard.rules()
+	first[forwardGuardChain] = r.guard.rules(r.cfg.Range)
+	if r.marks {
+		for chain, rules := range r.traffic.markRules() {
+			first[chain] = append(rules, first[chain]...)
+		}
+	}
 	for _, c := range r.cfg.chains() {
 		c.rules = slices.Concat(first[c.Name], c.rules)
 		changes = append(changes, c.changes()...)

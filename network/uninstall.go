@@ -59,8 +59,11 @@ func removeLink(l netlink.Link) error {
 	return nil
 }
 
-// nftablesTraces returns Drover's table and its rules in other programs' tables. It returns nothing if the kernel lacks
-// nftables.
+// ownTables has the name under which each of Drover's tables is listed.
+var ownTables = map[nft.Table]string{table: table.Name, denialTable: denialTable.Name, tableIPv6: "ip6 " + table.Name}
+
+// nftablesTraces returns Drover's tables and its rules in other programs' tables. It returns nothing if the kernel
+// lacks nftables.
 func nftablesTraces() ([]Trace, error) {
 	conn, err := nft.Open()
 	if err != nil {
@@ -79,8 +82,8 @@ func nftablesTraces() ([]Trace, error) {
 			continue
 		}
 		seen[t] = true
-		if t == table {
-			out = append(out, Trace{"nftables table", t.Name, func() error { return commitChange(t.Delete()) }})
+		if name, isOwn := ownTables[t]; isOwn {
+			out = append(out, Trace{"nftables table", name, func() error { return commitChange(t.Delete()) }})
 			continue
 		}
 		if t.Family != unix.NFPROTO_IPV4 && t.Family != unix.NFPROTO_INET {

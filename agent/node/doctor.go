@@ -3,6 +3,7 @@ package node
 import (
 	"net/netip"
 	"path/filepath"
+	"slices"
 
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/network/hostports"
@@ -17,16 +18,21 @@ func (c *Client) LatestFingerprint() *state.Node { return c.current() }
 // of TCP routes.
 func (c *Client) RedirectedPorts() (all []hostports.Exposure) {
 	for _, a := range c.runner.Assigned() {
+		closed := c.NetTable().ClosedPorts(a.Job, a.Alloc, c.current())
 		for _, p := range a.Ports {
 			addr, err := netip.ParseAddr(p.HostIP)
 			if err != nil || p.HostPort == 0 || p.AllocIP == "" { // a task on the host network has its own socket
 				continue
 			}
 
+			owner := "published port"
+			if slices.Contains(closed, p) {
+				owner = "for the cluster only"
+			}
 			for _, protocol := range []string{"tcp", "udp"} {
 				if p.Protocol == "" || p.Protocol == protocol {
 					port := hostports.Port{Number: p.HostPort, Protocol: protocol}
-					all = append(all, hostports.Exposure{Addr: addr, Port: port, Owner: "published port"})
+					all = append(all, hostports.Exposure{Addr: addr, Port: port, Owner: owner})
 				}
 			}
 		}

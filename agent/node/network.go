@@ -28,6 +28,7 @@ func (c *Client) openPods() *netnode.Pods {
 		KeepWiderRoutes:  c.cfg.Network.AllowOverlap,
 		Table:            c.table.Now(),
 		Runner:           c.runner,
+		Node:             c.current,
 		Secured:          c.cfg.Secured,
 		Changed:          c.LookAgain,
 		RecordForwarding: func() error { return recordForwardingOff(dir) },

@@ -93,6 +93,7 @@ func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 	steps := append(c.volumes.StickyDiskSteps(in), c.catalogSteps(in.Alloc)...)
 	if c.pods != nil {
 		steps = append(steps, c.pods.StaticPortSteps(in, c.cfg.Name)...)
+		steps = append(steps, c.pods.ClosedPortSteps(in)...)
 		steps = append(steps, c.pods.Steps(in)...)
 	} else if c.cfg.Simulated != nil && in.Alloc.Slot > 0 {
 		steps = append(steps, c.simulatedPodStep(in.Alloc))

@@ -14,9 +14,13 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 )
 
-// podMark is the packet mark of pod network traffic. The agent inserts a rule that accepts marked packets into every
-// nftables table, but cannot change iptables-legacy tables or those that another process owns.
+// podMark is a packet mark that version 0.7.0 had administrators accept in the tables that the agent cannot change:
+// those of iptables-legacy, and those that another process owns. The agent sets it while such a rule exists.
 const podMark = 0x1000
+
+// internalComment is that of the agent's rules for replies and for traffic between allocations. No check evaluates such
+// a packet, so these rules are skipped.
+const internalComment = "drover: internal"
 
 const firewalldTable = "inet firewalld"
 

@@ -73,7 +73,8 @@ func TestPrintedCommandsAllowOutgoingTraffic(t *testing.T) {
 	const (
 		own    = "nft 'add table inet own; add chain inet own c { type filter hook "
 		docker = "iptables -P FORWARD DROP; iptables -N DOCKER-USER; iptables -A FORWARD -j DOCKER-USER; "
-		pass   = "iptables -A FORWARD -m mark --mark 0x1000/0x1000 -m comment --comment 'drover: pods' -j ACCEPT; "
+		pass   = "iptables -A FORWARD -s 10.64.0.0/10 -m comment --comment 'drover: pods' -j ACCEPT; " +
+			"iptables -I FORWARD -d 10.64.0.0/10 -m comment --comment 'drover: internal' -j ACCEPT; "
 		egress = " drops the connections that tasks open to other networks"
 	)
 	for _, c := range []struct{ rules, want string }{

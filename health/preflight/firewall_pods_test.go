@@ -24,8 +24,9 @@ func TestOwnedTableMustAllowPods(t *testing.T) {
 	t.Cleanup(func() { _, _ = commands.Close(), owner.Wait() })
 
 	const (
-		fix = " of allocations\nfirewall-cmd --permanent --zone=trusted --add-interface=dr+\nfirewall-cmd --reload"
-		add = "insert rule inet firewalld "
+		commandsToRun = "\nfirewall-cmd --permanent --zone=trusted --add-interface=dr+\nfirewall-cmd --reload"
+		fix           = " of allocations" + commandsToRun
+		add           = "insert rule inet firewalld "
 	)
 	for i, c := range []struct{ command, want string }{
 		{"add table inet firewalld { flags owner; " +
@@ -37,7 +38,8 @@ func TestOwnedTableMustAllowPods(t *testing.T) {
 		{add + "in ip saddr 10.64.0.0/10 accept", allOpen},
 		{"flush chain inet firewalld through; " + add + "through reject",
 			"failed: firewalld drops forwarded packets" + fix},
-		{add + "through meta mark and 0x1000 == 0x1000 accept", allOpen},
+		{add + "through meta mark and 0x1000 == 0x1000 accept",
+			"warning: firewalld accepts the packet mark 0x1000, which a VPN may also set" + commandsToRun},
 	} {
 		_, _ = fmt.Fprintf(commands, "%s; add table ip step%d\n", c.command, i) // the wait below notices a failure
 		wait := fmt.Sprintf("until nft delete table ip step%d; do sleep .05; done", i)

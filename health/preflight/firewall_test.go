@@ -107,20 +107,21 @@ func TestFirewalld(t *testing.T) {
 // add its own rule.
 func TestDockerForwarding(t *testing.T) {
 	const docker = "-P INPUT ACCEPT\n-P FORWARD DROP\n-A FORWARD -i docker0 ! -o docker0 -j ACCEPT\n"
-	const pass = "FORWARD -m mark --mark 0x1000/0x1000 -j ACCEPT"
-	const internal = "\niptables-legacy -I FORWARD -m mark --mark 0x1800/0x1800 -j ACCEPT"
-	const explicit = "-A FORWARD -p tcp -m tcp --dport 5432 -j DROP\n"
+	const mark = "FORWARD -m mark --mark 0x1000/0x1000 -j ACCEPT"
+	const failed = "failed: iptables-legacy drops forwarded packets of allocations"
+	commands := func(position string) string {
+		return strings.ReplaceAll("\nL P -i dr+ -j ACCEPT\nL P -o dr+ -j ACCEPT", "L P", "iptables-legacy "+position) +
+			"\niptables-legacy -I FORWARD -i dr+ -o dr+ -j ACCEPT" +
+			"\niptables-legacy -I FORWARD -i dr+ -m conntrack --ctdir REPLY -j ACCEPT" +
+			"\niptables-legacy -I FORWARD -o dr+ -m conntrack --ctdir REPLY -j ACCEPT"
+	}
 	for _, c := range []struct{ tool, rules, want string }{
 		{"iptables-nft", docker, allOpen},
-		{"iptables-legacy", docker + "-A " + pass, allOpen},
-		{"iptables-legacy", docker,
-			"failed: iptables-legacy drops forwarded packets of allocations\niptables-legacy -A " + pass + internal},
-		{"iptables-legacy", docker + "-A FORWARD -j REJECT\n", "failed: iptables-legacy drops forwarded packets of " +
-			"allocations\niptables-legacy -I FORWARD 2 -m mark --mark 0x1000/0x1000 -j ACCEPT" + internal},
-		{"iptables-legacy", docker + explicit + "-A " + pass + "\n-A FORWARD -j REJECT", allOpen},
-		{"iptables-legacy", docker + "-A " + pass + "\n" + explicit, "warning: iptables-legacy accepts connections " +
-			"to published ports ahead of rules that may drop them\niptables-legacy -A " + pass + internal +
-			"\niptables-legacy -D " + pass},
+		{"iptables-legacy", docker + "-A FORWARD -i dr+ -j ACCEPT", allOpen},
+		{"iptables-legacy", docker, failed + commands("-A FORWARD")},
+		{"iptables-legacy", docker + "-A FORWARD -j REJECT\n", failed + commands("-I FORWARD 2")},
+		{"iptables-legacy", docker + "-A " + mark, "warning: iptables-legacy accepts the packet mark 0x1000, which a " +
+			"VPN may also set" + commands("-A FORWARD") + "\niptables-legacy -D " + mark},
 	} {
 		f := Firewall{rulesets: []*ruleset{parseIptables(c.tool, c.rules)}}
 		if got := render(checkFirewall(nodeSpec(), f)...); got != c.want {

@@ -20,6 +20,7 @@ func parseIptables(tool, text string) *ruleset {
 			r.chains[f[1]] = &chain{drops: f[2] == "DROP"}
 		case len(f) == 2 && f[0] == "-N":
 			r.chains[f[1]] = &chain{}
+		case slices.Contains(f, strconv.Quote(internalComment)):
 		case len(f) > 2 && f[0] == "-A" && r.chains[f[1]] != nil:
 			r.chains[f[1]].rules = append(r.chains[f[1]].rules, iptablesRule(f[2:]))
 		}
@@ -87,6 +88,8 @@ func iptablesMatch(option, value string) match {
 		return func(p packet) truth { return isInterface(p.out, value) }
 	case "--ctstate", "--state":
 		return always(truthOf(slices.Contains(values, "NEW")))
+	case "--ctdir":
+		return always(truthOf(value == "ORIGINAL"))
 	case "--dst-type":
 		return always(truthOf(slices.Contains(values, "LOCAL")))
 	case "--mark":

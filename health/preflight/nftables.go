@@ -29,8 +29,8 @@ func parseNft(table string, text []byte, ipv6 bool) (*ruleset, error) {
 			Chain    *struct{ Name, Type, Hook, Policy string }
 			Set, Map *set
 			Rule     *struct {
-				Chain string
-				Expr  []any
+				Chain, Comment string
+				Expr           []any
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func parseNft(table string, text []byte, ipv6 bool) (*ruleset, error) {
 		}
 	}
 	for _, x := range doc.Nftables {
-		if x.Rule != nil && r.chains[x.Rule.Chain] != nil {
+		if x.Rule != nil && r.chains[x.Rule.Chain] != nil && x.Rule.Comment != internalComment {
 			c := r.chains[x.Rule.Chain]
 			c.rules = append(c.rules, n.rules(x.Rule.Expr)...)
 		}

@@ -55,7 +55,7 @@ func (t *Table) isolationIsStale(snap *state.Snapshot) bool {
 	if t.table.Isolation == nil || snap.RoutePolicyIndex() > t.table.Index || snap.Level() != t.isolationLevel {
 		return true
 	}
-	if t.table.Isolation.NoOutbound != snap.NoOutbound() || t.projectsAreStale(snap) {
+	if t.table.Isolation.NoOutbound != snap.NoOutbound() || t.projectsAreStale(snap) || t.closedPortsAreStale(snap) {
 		return true
 	}
 	if len(t.table.Isolation.Pods) == 0 {
@@ -92,6 +92,26 @@ func (t *Table) projectsAreStale(snap *state.Snapshot) bool {
 	// A node that comes or goes changes the addresses of pods.
 	for id := range snap.NodesDirtySince(t.table.Index) {
 		if number := t.numbers[id]; len(namespaces) > 0 && t.table.Node(number) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// closedPortsAreStale reports whether state.NetIsolation.ClosedPorts may have changed.
+func (t *Table) closedPortsAreStale(snap *state.Snapshot) bool {
+	inUse := t.table.Isolation.ClosedPorts != nil
+	if inUse {
+		if snap.IngressConfig() != t.table.Ingress {
+			return true
+		}
+		for range snap.NodesDirtySince(t.table.Index) {
+			return true
+		}
+	}
+
+	for job := range snap.JobsDirtySince(t.table.Index) {
+		if j := snap.Job(job.Namespace, job.ID); inUse || j != nil && j.ClosesRoutedPorts {
 			return true
 		}
 	}

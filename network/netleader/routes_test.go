@@ -197,3 +197,18 @@ func TestIsolationReachesNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestClosedPortsReachNodes(t *testing.T) {
+	r := newRoutingFixture(t)
+	r.apply(state.RegisterJob{Job: &state.Job{Namespace: "default", ID: "api", Name: "api", Type: state.JobTypeService,
+		Priority: 50, TaskGroups: []state.TaskGroup{{
+			Name: "g", Count: 1, Networks: []state.Network{{DynamicPorts: []state.Port{{Label: "http"}}}},
+			Services: []state.Service{{Name: "api", Provider: "nomad", PortLabel: "http"}},
+			Tasks:    []state.Task{{Name: "t", Driver: "exec", Resources: state.Resources{CPU: 1, MemoryMB: 10}}},
+		}}}})
+	r.run("default", "gate", "service=api")
+
+	if c := r.node.Isolation.ClosedPorts; c == nil || len(c.Named["default"]) != 1 {
+		t.Errorf("got %+v", c)
+	}
+}

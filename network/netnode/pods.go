@@ -50,6 +50,7 @@ type Pods struct {
 	assigned chan api.PodNetwork
 	reopenCh chan struct{} // signaled when the cluster becomes secure or changes its settings
 	secured  func() bool
+	node     func() *state.Node
 	disabled bool // the network is unavailable until the agent restarts
 	reserved *hostports.Registry
 
@@ -80,8 +81,9 @@ type PodsConfig struct {
 	AgentPorts []int
 	Table      *state.NetTable // initial table; may be nil
 	Runner     *runtime.Runner
-	Secured    func() bool // reports whether the agents authenticate each other
-	Changed    func()      // triggers a new fingerprint
+	Node       func() *state.Node // returns the latest fingerprint
+	Secured    func() bool        // reports whether the agents authenticate each other
+	Changed    func()             // triggers a new fingerprint
 	Logger     hclog.Logger
 
 	KeepWiderRoutes  bool                               // see network.Config
@@ -102,6 +104,7 @@ func OpenPods(cfg PodsConfig) *Pods {
 		assigned: make(chan api.PodNetwork, 1),
 		reopenCh: make(chan struct{}, 1),
 		secured:  cfg.Secured,
+		node:     cfg.Node,
 		problem:  "the cluster has not assigned this node a pod subnet yet",
 		table:    cfg.Table,
 		reserved: edge.NewRegistry(filepath.Join(cfg.DataDir, edgeDir), ingressAddr(cfg.HostIP)),
@@ -118,6 +121,7 @@ func OpenPods(cfg PodsConfig) *Pods {
 		Busy:            cfg.Changed,
 
 		LoopbackPorts:    p.allLoopbackPorts,
+		ClosedPorts:      p.closedPorts,
 		Reserved:         p.isReserved,
 		RecordForwarding: cfg.RecordForwarding,
 		OwnsForwarding:   cfg.OwnsForwarding,

@@ -69,6 +69,16 @@ func Protocol(p byte) Rule {
 	return Join(meta(unix.NFT_META_L4PROTO), compare(unix.NFT_CMP_EQ, []byte{p}))
 }
 
+// NotProtocol matches the packets of all other transport protocols.
+func NotProtocol(p byte) Rule {
+	return Join(meta(unix.NFT_META_L4PROTO), compare(unix.NFT_CMP_NEQ, []byte{p}))
+}
+
+// ToAny matches if a set contains the destination port. It must follow a Protocol that has ports.
+func ToAny(set string) Rule {
+	return Join(load(reg0, unix.NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2), matchSet(set, 0, nil))
+}
+
 // To matches packets with a destination port. It must follow a Protocol that has ports.
 func To(port uint16) Rule { return matchPort(2, port) }
 
@@ -100,14 +110,17 @@ func InBy(link string) Rule {
 	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_EQ, linkName(link)))
 }
 
+// InByPrefix matches packets whose input interface has a name that starts with prefix.
+func InByPrefix(prefix string) Rule {
+	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_EQ, []byte(prefix)))
+}
+
+// Received matches the packets that have an input interface, and so not those that the machine sends.
+var Received = Join(meta(unix.NFT_META_IIF), compare(unix.NFT_CMP_NEQ, native(0)))
+
 // NotInBy matches packets whose input interface is not link.
 func NotInBy(link string) Rule {
 	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_NEQ, linkName(link)))
-}
-
-// NotInByPrefix matches packets whose input interface has a name that does not start with prefix.
-func NotInByPrefix(prefix string) Rule {
-	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_NEQ, []byte(prefix)))
 }
 
 func linkName(s string) []byte { return append([]byte(s), make([]byte, unix.IFNAMSIZ-len(s))...) }
@@ -190,6 +203,10 @@ const statusDNAT = 1 << 5 // IPS_DST_NAT
 var Begun = Join(expression("ct", uint32Attr(unix.NFTA_CT_DREG, reg0), uint32Attr(unix.NFTA_CT_KEY, unix.NFT_CT_STATE)),
 	bitwise(native(stateEstablished), native(0)), compare(unix.NFT_CMP_NEQ, native(0)))
 
+// NotBegun matches all other packets.
+var NotBegun = Join(conntrack(unix.NFT_CT_STATE), bitwise(native(stateEstablished), native(0)),
+	compare(unix.NFT_CMP_EQ, native(0)))
+
 // Reply matches packets that travel toward the side that has opened their connection.
 var Reply = Join(
 	expression("ct", uint32Attr(unix.NFTA_CT_DREG, reg0), uint32Attr(unix.NFTA_CT_KEY, unix.NFT_CT_DIRECTION)),
@@ -246,28 +263,10 @@ var (
 			uint32Attr(unix.NFTA_EXTHDR_SREG, reg0)))
 )
 
-// Mark sets bits in a packet's mark.
-func Mark(m uint32) Rule { return changeMark(m, m) }
-
-// Unmark clears bits in a packet's mark.
-func Unmark(m uint32) Rule { return changeMark(m, 0) }
-
-func changeMark(mask, value uint32) Rule {
-	return Join(meta(unix.NFT_META_MARK), bitwise(native(^mask), native(value)),
+// MarkIfUnmarked gives a mark to the packets that have none.
+func MarkIfUnmarked(m uint32) Rule {
+	return Join(meta(unix.NFT_META_MARK), compare(unix.NFT_CMP_EQ, native(0)), immediate(reg0, native(m)),
 		expression("meta", uint32Attr(unix.NFTA_META_SREG, reg0), uint32Attr(unix.NFTA_META_KEY, unix.NFT_META_MARK)))
-}
-
-// Jump evaluates another chain of the table, and then continues with the next rule.
-func Jump(chain string) Rule {
-	code := int32(unix.NFT_JUMP)
-	return expression("immediate", uint32Attr(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_VERDICT),
-		nest(unix.NFTA_IMMEDIATE_DATA, nest(unix.NFTA_DATA_VERDICT, uint32Attr(unix.NFTA_VERDICT_CODE, uint32(code)),
-			stringAttr(unix.NFTA_VERDICT_CHAIN, chain))))
-}
-
-// Marked matches if all bits of m are set in a packet's mark.
-func Marked(m uint32) Rule {
-	return Join(meta(unix.NFT_META_MARK), bitwise(native(m), native(0)), compare(unix.NFT_CMP_EQ, native(m)))
 }
 
 // From translates the source address of a connection (SNAT).

@@ -49,6 +49,17 @@ func AskedIn(net netip.Prefix) Rule { return matchAsked(unix.NFT_CMP_EQ, net) }
 // AskedOutside matches if the destination of a connection before DNAT is not in a network.
 func AskedOutside(net netip.Prefix) Rule { return matchAsked(unix.NFT_CMP_NEQ, net) }
 
+// NotAsked matches if a set does not contain the destination address and port that a connection had before DNAT. It
+// must follow a Protocol that has ports.
+func NotAsked(set string) Rule {
+	original := func(into, key uint32) Rule {
+		return expression("ct", uint32Attr(unix.NFTA_CT_DREG, into), uint32Attr(unix.NFTA_CT_KEY, key),
+			attr(unix.NFTA_CT_DIRECTION, []byte{directionOriginal}))
+	}
+	return Join(original(reg0, unix.NFT_CT_DST_IP), original(reg1, unix.NFT_CT_PROTO_DST),
+		matchSet(set, unix.NFT_LOOKUP_F_INV, nil))
+}
+
 func matchAsked(op uint32, net netip.Prefix) Rule {
 	mask := binary.BigEndian.AppendUint32(nil, ^uint32(0)<<(32-net.Bits()))
 	return Join(conntrack(unix.NFT_CT_DST_IP, attr(unix.NFTA_CT_DIRECTION, []byte{directionOriginal})...),

@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"bytes"
 	"encoding/binary"
 	"iter"
 	"time"
@@ -10,6 +11,9 @@ import (
 
 // Change is one operation of a transaction. See Conn.Commit.
 type Change []byte
+
+// Equal reports whether two changes are the same request. Commit numbers them, which does not count.
+func (c Change) Equal(o Change) bool { return bytes.Equal(c[:8], o[:8]) && bytes.Equal(c[12:], o[12:]) }
 
 // Table holds chains and sets.
 type Table struct {
@@ -73,20 +77,20 @@ func (t Table) Flush(chain string) Change {
 // AddRule appends a rule to a chain.
 func (t Table) AddRule(chain string, r Rule) Change {
 	return t.request(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE|unix.NLM_F_APPEND, stringAttr(unix.NFTA_RULE_CHAIN, chain),
-		nest(unix.NFTA_RULE_EXPRESSIONS, r))
+		r.attrs())
 }
 
 // InsertRule inserts a rule at the start of a chain. nft and iptables print the comment.
 func (t Table) InsertRule(chain, comment string, r Rule) Change {
 	return t.request(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, stringAttr(unix.NFTA_RULE_CHAIN, chain),
-		nest(unix.NFTA_RULE_EXPRESSIONS, r), commentAttr(comment))
+		r.attrs(), commentAttr(comment))
 }
 
 // InsertRuleAfter inserts a rule after one that Rules has returned.
 func (t Table) InsertRuleAfter(previous Written, comment string, r Rule) Change {
 	return t.request(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE|unix.NLM_F_APPEND,
 		stringAttr(unix.NFTA_RULE_CHAIN, previous.Chain), attr(unix.NFTA_RULE_POSITION, previous.handle),
-		nest(unix.NFTA_RULE_EXPRESSIONS, r), commentAttr(comment))
+		r.attrs(), commentAttr(comment))
 }
 
 func commentAttr(comment string) []byte {
@@ -130,6 +134,14 @@ func (t Table) DeleteElements(set string, elements []Element) []Change {
 	return t.elements(unix.NFT_MSG_DELSETELEM, 0, set, elements)
 }
 
+// FlushSet removes all elements of a set.
+func (t Table) FlushSet(set string) Change {
+	return t.request(unix.NFT_MSG_DELSETELEM, 0, stringAttr(unix.NFTA_SET_ELEM_LIST_SET, set))
+}
+
+// maxElementBytes is the size at which a list of elements ends, because an attribute holds at most 65,535 bytes.
+const maxElementBytes = 60_000
+
 func (t Table) elements(kind, flags int, set string, elements []Element) []Change {
 	var changes []Change
 	var list []byte
@@ -149,7 +161,7 @@ func (t Table) elements(kind, flags int, set string, elements []Element) []Chang
 				uint32Attr(unix.NFTA_VERDICT_CODE, verdictGoto), stringAttr(unix.NFTA_VERDICT_CHAIN, e.Chain))))
 		}
 		list = append(list, nest(unix.NFTA_LIST_ELEM, parts...)...)
-		if len(list) > 60_000 { // an attribute holds at most 65,535 bytes
+		if len(list) > maxElementBytes {
 			flush()
 		}
 	}
@@ -211,13 +223,19 @@ type Place struct {
 // OwnedTables returns the tables that only the process that has created them may change.
 func (c *Conn) OwnedTables() ([]Table, error) {
 	const ownerFlag = 2 // NFT_TABLE_F_OWNER
+	return c.tablesWith(ownerFlag)
+}
 
+// DormantTables returns the tables that are turned off.
+func (c *Conn) DormantTables() ([]Table, error) { return c.tablesWith(unix.NFT_TABLE_F_DORMANT) }
+
+func (c *Conn) tablesWith(flag uint32) ([]Table, error) {
 	var out []Table
 	for b, err := range c.query(message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETTABLE, unix.NLM_F_DUMP, 0)) {
 		if err != nil {
 			return nil, err
 		}
-		if parseUint32(findAttr(b.attrs, unix.NFTA_TABLE_FLAGS))&ownerFlag != 0 {
+		if parseUint32(findAttr(b.attrs, unix.NFTA_TABLE_FLAGS))&flag != 0 {
 			out = append(out, Table{Family: b.family, Name: parseString(findAttr(b.attrs, unix.NFTA_TABLE_NAME))})
 		}
 	}

@@ -19,8 +19,14 @@ type Written struct {
 
 	From netip.Prefix // the IPv4 sources that the rule requires; invalid if it names none, or uses a set
 	InBy string       // the name, or its prefix, of the input interface that it requires
+	Mark uint32       // the packet mark, or the bits of it, that it requires; 0 if there is none
+
+	VerdictMap string // the map that decides the action
+	AddsTo     string // the set to which the rule adds elements
+	Remembers  bool   // it records packets for the match "recent" of iptables
 
 	handle []byte
+	body   Rule
 }
 
 // Action is the effect of a rule on the evaluation of its chain.
@@ -61,6 +67,7 @@ const (
 	operandState // of the connection, or the packet's type
 	operandSource
 	operandInput
+	operandMark
 )
 
 // ruleParser holds the state between the expressions of a rule.
@@ -80,8 +87,9 @@ func parseRule(attrs []byte) Written {
 		p.Comment = untilZero(data[2:])
 	}
 
-	for _, e := range attributes(findAttr(attrs, unix.NFTA_RULE_EXPRESSIONS)) {
-		p.expression(parseString(findAttr(e, unix.NFTA_EXPR_NAME)), findAttr(e, unix.NFTA_EXPR_DATA))
+	p.body = bytes.Clone(findAttr(attrs, unix.NFTA_RULE_EXPRESSIONS))
+	for name, data := range p.body.expressions() {
+		p.expression(name, data)
 	}
 
 	if p.protocol && p.rejects {
@@ -108,8 +116,11 @@ func (p *ruleParser) expression(name string, data []byte) {
 	case "lookup":
 		p.comparison(false, nil)
 		if into := findAttr(data, unix.NFTA_LOOKUP_DREG); into != nil && parseUint32(into) == unix.NFT_REG_VERDICT {
-			p.Action = ActionOther
+			p.Action, p.VerdictMap = ActionOther, parseString(findAttr(data, unix.NFTA_LOOKUP_SET))
 		}
+	case "dynset":
+		p.loaded, p.AddsTo = operandOther, parseString(findAttr(data, unix.NFTA_DYNSET_SET_NAME))
+		p.narrow(ScopeSpecific)
 	case "limit":
 		p.narrow(ScopeGeneral)
 		if parseUint32(findAttr(data, unix.NFTA_LIMIT_FLAGS))&unix.NFT_LIMIT_F_INV != 0 { // limit rate over
@@ -143,6 +154,8 @@ func parseOperand(name string, data []byte) operand {
 			return operandState
 		case unix.NFT_META_IIFNAME:
 			return operandInput
+		case unix.NFT_META_MARK:
+			return operandMark
 		}
 	case "ct":
 		if parseUint32(findAttr(data, unix.NFTA_CT_KEY)) == unix.NFT_CT_STATE {
@@ -176,6 +189,9 @@ func (p *ruleParser) comparison(equal bool, value []byte) {
 	if equal && p.loaded == operandInput {
 		p.InBy = untilZero(value)
 	}
+	if equal && p.loaded == operandMark && len(value) == 4 {
+		p.Mark = binary.NativeEndian.Uint32(value)
+	}
 	if equal && p.loaded == operandSource && len(value) <= 4 {
 		var addr, mask [4]byte
 		copy(addr[:], value)
@@ -186,15 +202,18 @@ func (p *ruleParser) comparison(equal bool, value []byte) {
 }
 
 func (p *ruleParser) verdict(attrs []byte) {
-	if attrs == nil {
-		return // the expression loads a value
+	if attrs != nil { // otherwise the expression loads a value
+		p.Action, p.Target = parseVerdict(attrs)
 	}
+}
 
-	const drop, accept = 0, 1
-	actions := map[int32]Action{drop: ActionRefuse, accept: ActionAccept, unix.NFT_RETURN: ActionReturn,
-		unix.NFT_JUMP: ActionJump, unix.NFT_GOTO: ActionGoto}
-	p.Action = actions[int32(parseUint32(findAttr(attrs, unix.NFTA_VERDICT_CODE)))]
-	p.Target = parseString(findAttr(attrs, unix.NFTA_VERDICT_CHAIN))
+// verdictActions has the action for each of the kernel's verdict codes. The first two are NF_DROP and NF_ACCEPT.
+var verdictActions = map[int32]Action{0: ActionRefuse, 1: ActionAccept, unix.NFT_RETURN: ActionReturn,
+	unix.NFT_JUMP: ActionJump, unix.NFT_GOTO: ActionGoto}
+
+func parseVerdict(attrs []byte) (a Action, target string) {
+	code := int32(parseUint32(findAttr(attrs, unix.NFTA_VERDICT_CODE)))
+	return verdictActions[code], parseString(findAttr(attrs, unix.NFTA_VERDICT_CHAIN))
 }
 
 func (p *ruleParser) iptablesMatch(name string, info []byte) {
@@ -206,20 +225,24 @@ func (p *ruleParser) iptablesMatch(name string, info []byte) {
 	default:
 		p.narrow(ScopeSpecific)
 	}
+
+	p.Remembers = p.Remembers || name == "recent"
+	if name == "mark" && len(info) >= 4 {
+		p.Mark = binary.NativeEndian.Uint32(info)
+	}
 }
 
 // matchesOnlyState reports whether a struct xt_conntrack_mtinfo3 tests neither addresses, ports nor translation.
 func matchesOnlyState(info []byte) bool {
 	const (
-		flagsOffset, statesOffset = 146, 150
-		stateFlags                = 1 | 1<<13   // XT_CONNTRACK_STATE, XT_CONNTRACK_STATE_ALIAS
-		translatedStates          = 1<<6 | 1<<7 // XT_CONNTRACK_STATE_SNAT, XT_CONNTRACK_STATE_DNAT
+		stateFlags       = 1 | 1<<13   // XT_CONNTRACK_STATE, XT_CONNTRACK_STATE_ALIAS
+		translatedStates = 1<<6 | 1<<7 // XT_CONNTRACK_STATE_SNAT, XT_CONNTRACK_STATE_DNAT
 	)
-	if len(info) < statesOffset+2 {
+	if len(info) < ctStates+2 {
 		return false
 	}
 
-	flags, states := binary.NativeEndian.Uint16(info[flagsOffset:]), binary.NativeEndian.Uint16(info[statesOffset:])
+	flags, states := binary.NativeEndian.Uint16(info[ctFlags:]), binary.NativeEndian.Uint16(info[ctStates:])
 	return flags&^stateFlags == 0 && states&translatedStates == 0
 }
 

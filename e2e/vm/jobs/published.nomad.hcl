@@ -1,4 +1,4 @@
-# Two published ports. A firewall rule for forwarded packets sees the ports inside the tasks, so those differ too.
+# Three published ports. A firewall rule for forwarded packets sees the ports inside the tasks, so those differ too.
 job "published" {
   group "published" {
     network {
@@ -10,6 +10,10 @@ job "published" {
       port "closed" {
         static = 9002
         to     = 5432
+      }
+      port "denied" {
+        static = 9003
+        to     = 8080
       }
     }
 

@@ -7,6 +7,7 @@
 #   8082  Docker   closed by a rule in DOCKER-USER
 #   9001  Drover   open
 #   9002  Drover   closed by a route rule of ufw
+#   9003  Drover   closed by `ufw deny`
 #   4646  Drover   closed by ufw's default policy
 
 section_host() {
@@ -17,7 +18,7 @@ section_host() {
   host_step "the package starts a cluster with its own containerd, and doctor passes" host_install
   host_step "a job with a host name leaves port 80 to nginx, also while nginx is stopped" host_deploy
   host_step "nginx forwards that host name to the ingress" host_proxy
-  host_step "a route rule closes a published port, also after ufw and Docker restart" host_publish
+  host_step "a route rule and an input rule close published ports, also after ufw and Docker restart" host_publish
   host_step "a leaking task without a limit is killed, while the API and sshd respond" host_leak
   host_step "a task that exceeds its own limit is told of that limit" host_greedy
   host_step "everything returns after a reboot" host_reboot
@@ -44,7 +45,7 @@ from_outside() { ip netns exec "$netns" curl -fsS --noproxy '*' -m 20 "${@:2}" "
 
 # host_try_closed_ports adds the ports that should be closed, but accept a connection, to the file "opened".
 host_try_closed_ports() {
-  ip netns exec "$netns" bash -c "for port in 8088 8082 9002 4646; do
+  ip netns exec "$netns" bash -c "for port in 8088 8082 9002 9003 4646; do
     timeout 2 bash -c \": </dev/tcp/$(address m1)/\$port\" 2>/dev/null && echo \$port &
   done; wait" >>"$work/opened"
 }
@@ -78,7 +79,7 @@ host_check_shop() { from_outside 80 -H 'Host: shop.example.com' | grep 'name sho
 
 host_check_published() {
   from_outside 9001 || return
-  on m1 curl -fsS -m 20 "$(address m1):9002"
+  on m1 curl -fsS -m 20 "$(address m1):9002" "$(address m1):9003"
 }
 
 host_await_programs() {
@@ -152,6 +153,7 @@ host_proxy() {
 
 host_publish() {
   on m1 'ufw route deny in on $(ip route show default | cut -d" " -f5) to any port 5432'
+  on m1 ufw deny 9003
   on m1 drover job run jobs/published.nomad.hcl
   host_has+=' published'
   host_await_programs

@@ -74,7 +74,7 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 
 	f.Func("port", "`port` on which the container listens", positive(&s.Port, values.Int))
 	s.CheckPath = f.String("check-path", "", "check health with an HTTP request for `path`; \"\" only connects")
-	s.Publish = f.Bool("publish", false, "also open a dynamic port on the node; --publish=false closes it")
+	s.Publish = f.Bool("publish", false, "also open a dynamic port on the node (with --host, to the cluster only)")
 	f.StringSliceVar(&s.Hosts, "host", nil, "add a host `name` at which the ingress serves the port (repeatable)")
 	f.StringSliceVar(&s.RemoveHosts, "remove-host", nil, "remove a host `name` (repeatable)")
 	f.StringSliceVar(&s.Redirects, "redirect", nil, "redirect a host `name` to the first --host (repeatable)")
