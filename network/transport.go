@@ -24,6 +24,11 @@ func policyOf(table *state.NetTable, number int) policy {
 // to other nodes through the overlay.
 func (n *Network) Outdated(table *state.NetTable) bool {
 	latest := policyOf(table.SeenFrom(n.cfg.Number), n.cfg.Number)
+	if n.capable && latest.Encryption != state.EncryptionOff && n.cfg.policy.Encryption != state.EncryptionOff {
+		// The other modes differ only in the routes. This spares a new node from reopening for its first table.
+		latest.Encryption = n.cfg.policy.Encryption
+	}
+
 	return latest.NetworkSettings != n.cfg.policy.NetworkSettings || latest.sites != n.cfg.policy.sites ||
 		!n.capable && latest.keyed != n.cfg.policy.keyed
 }

@@ -86,7 +86,8 @@ func (n *Network) startEncryption() error {
 		if !errors.Is(err, errNoWireGuard) {
 			return err
 		}
-		if n.unencrypted = err.Error(); !n.cfg.awaitsUpgrade {
+		n.unencrypted = err.Error()
+		if !n.cfg.awaitsUpgrade {
 			n.unencrypted += "; restart the agent once that is fixed"
 		}
 		n.cfg.Log.Warn("this node cannot encrypt the pod network", "reason", n.unencrypted)

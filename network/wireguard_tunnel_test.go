@@ -202,7 +202,8 @@ func TestEncryptionStartsOnceTheUpgradeIsFinal(t *testing.T) {
 	check, table := holdConnection(t, all), *all[0].table
 	for _, m := range all {
 		m.cfg.OpenCluster = true // so that the kernel's WireGuard makes no difference
-		if m.reopen(t, &table, withKey(t)); m.PublicKey() != "" {
+		m.reopen(t, &table, withKey(t))
+		if m.PublicKey() != "" {
 			t.Error("the node encrypts during the upgrade")
 		}
 	}
@@ -220,6 +221,11 @@ func TestEncryptionStartsOnceTheUpgradeIsFinal(t *testing.T) {
 
 	setTableOnAll(t, all, &keyed)
 	check("after the upgrade")
+	required := keyed
+	required.Settings.Encryption = state.EncryptionRequired
+	if all[0].Outdated(&required) {
+		t.Error("a node that encrypts reopens its network to require that")
+	}
 	expectEncrypted(t, "after the upgrade", all)
 }
 

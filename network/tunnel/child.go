@@ -39,12 +39,11 @@ func Main() int {
 	return 1
 }
 
-// serve runs the link until that is deleted, or the control socket is no longer the active one. Its goroutines end with
-// the process.
+// serve runs the link until that is deleted, or the control socket is no longer the active one.
 func serve(child *daemon.Child) error {
 	ended := make(chan error, 1)
-	go func() { ended <- watchSocketFile(child) }()
-	go func() { ended <- serveAgents(child.Agents, ended) }()
+	go func() { ended <- watchSocketFile(child) }()           // ends with the process
+	go func() { ended <- serveAgents(child.Agents, ended) }() // ends with the process
 	return <-ended
 }
 
@@ -79,12 +78,12 @@ func serveAgents(agents net.Listener, ended chan<- error) error {
 			if wg, err = openLink(); err != nil {
 				return err
 			}
-			go func() {
+			go func() { // ends with the process
 				<-wg.Wait()
 				ended <- errors.New("the link was deleted")
 			}()
 		}
-		go wg.IpcHandle(agent)
+		go wg.IpcHandle(agent) // ends when the agent disconnects
 	}
 }
 
