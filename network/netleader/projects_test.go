@@ -12,11 +12,10 @@ func TestOutboundDecisionReachesNodes(t *testing.T) {
 		"allowed": state.AllowOutbound{Allowed: true}, "resumed": state.ActivateCluster{},
 	} {
 		c, table := st.New(t, st.Passive), New()
-		for _, snap := range []*state.Snapshot{c.Snapshot(), c.After(cmd)} {
-			want := snap.Index() == c.Snapshot().Index()
+		for i, snap := range []*state.Snapshot{c.Snapshot(), c.After(cmd)} {
 			table.Update(snap)
-			if got, _ := table.Current(); got.Isolation.NoOutbound != want {
-				t.Errorf("%s: NoOutbound is %t at index %d", name, !want, snap.Index())
+			if got, _ := table.Current(); got.Isolation.NoOutbound != (i == 0) {
+				t.Errorf("%s: NoOutbound is %t after %d commands", name, got.Isolation.NoOutbound, i)
 			}
 		}
 	}

@@ -121,6 +121,7 @@ job "wiki" {
       name    = "database"
       aliases = ["database"]
       meta = {
+        "drover.internal"          = "true"
         "drover.network.wiki_back" = "database"
       }
     }
@@ -193,6 +194,7 @@ job "wiki" {
       name    = "backup"
       aliases = ["backup"]
       meta = {
+        "drover.internal"          = "true"
         "drover.network.wiki_back" = "backup"
       }
     }
