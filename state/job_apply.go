@@ -101,7 +101,7 @@ func jobTable() tableSpec[Job] {
 			command[RegisterJob](), command[StopJob](), command[RunAgain](), command[SteerRollout](),
 			command[TagVersion](), command[UntagVersion](), command[RenewPods](), command[StartExecJob](),
 			command[LaunchJobs](), command[DispatchJob](), command[ScaleGroup](), command[ScaleTask](),
-			command[RecordSnapshots](), command[RequestFailFast](),
+			command[RecordSnapshots](), command[RequestFailFast](), command[CloseNetworks](),
 		},
 		topic: TopicJob, payload: func(j *Job) EventPayload { return EventPayload{Job: j} },
 		eventType: func(before, after *Job) string {
