@@ -21,7 +21,7 @@ func TestInvalidExtension(t *testing.T) {
 	const hosts = "hosts: [a.test]; port: 80; "
 	for keys, want := range map[string]string{
 		"port: 80; host: [a.test]":       `6: web.x-drover.host: unknown key; did you mean "hosts"?`,
-		"replicas: 2":                    "5: web.x-drover.replicas: unknown key; the keys are before, ",
+		"replicas: 2":                    "5: web.x-drover.replicas: unknown key; the keys are allow_jobs, before, ",
 		"x-hosts: [a.test]":              "5: web.x-drover.x-hosts: unknown key",
 		"- hosts":                        "4: web.x-drover: is not a mapping",
 		"hosts: a.test; tls: auto":       "5: web.x-drover.hosts: invalid value; write a list of host names",

@@ -175,6 +175,7 @@ order start-first
 failure_action <pause|rollback>
 [networks] networks: [net]; networks: {net: {%s}}
 name x
+internal true
 external true
 [networks.external] networks: [net]; networks: {net: {external: {%s}}}
 name <x|y>

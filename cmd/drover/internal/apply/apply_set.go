@@ -298,7 +298,9 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 
 	printSecrets(a.Out, resp.Plan, "was")
 	s.printImages(a.Out, resp.Plan)
-	warnOfOpenProjects(a, resp.Plan)
+	if !o.wait { // the wait ends with the job's warnings, which include this one
+		warnOfOpenProjects(a, resp.Plan)
+	}
 	for i := range resp.Jobs {
 		j := &resp.Jobs[i]
 		j.Pins = append(s.pins[i], j.Pins...)
