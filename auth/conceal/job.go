@@ -10,7 +10,9 @@ import (
 )
 
 // plainOptions are the options of a container that cannot hold a password. All others are hidden.
-var plainOptions = []string{"image", "ports", "volumes", "work_dir", "hostname", "cap_add", "cap_drop", "network_mode"}
+var plainOptions = []string{
+	"image", "ports", "volumes", "work_dir", "hostname", "cap_add", "cap_drop", "network_mode", "security_opt",
+}
 
 var (
 	// secretReference matches a value that only names an item of a variable.
