@@ -33,7 +33,9 @@ func (passiveFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
 		return []reason{passiveCluster{"repeats no Helm hook"}}
 	}
 
-	if snap.NoOutbound() && slices.Contains(spec.group.NetworkModes(), state.NetworkHost) {
+	isReal := func(t state.Task) bool { return t.Driver != "fake" } // a simulated task opens no connection
+	usesHost := slices.Contains(spec.group.NetworkModes(), state.NetworkHost)
+	if snap.NoOutbound() && usesHost && slices.ContainsFunc(spec.group.Tasks, isReal) {
 		return []reason{passiveHostNetwork{}}
 	}
 	return nil

@@ -343,7 +343,11 @@ func (m *model) rebuildCluster(ctx context.Context, b *api.Backup) error {
 		}
 		inviter = n
 	}
-	return nil
+
+	// Jobs on the host network would wait until the cluster is resumed.
+	return m.call(ctx, func(ctx context.Context, c *api.Client) error {
+		return errOf(c.SetNetworkConfig(ctx, api.NetworkConfig{RehearsalOutbound: new(true)}, api.WriteOptions{}))
+	})
 }
 
 func (m *model) variablesAreRestored(ctx context.Context, variables []entry) error {
