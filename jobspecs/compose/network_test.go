@@ -2,7 +2,6 @@ package compose
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/jobspecs"
@@ -51,7 +50,7 @@ services:
 	if got := fmt.Sprint(hosts); got != "[host.docker.internal:"+nodeAddress+"]" {
 		t.Errorf("extra_hosts = %s", got)
 	}
-	if !strings.Contains(string(r.Agent), `cidr = "192.0.2.5/32"`) {
-		t.Errorf("the agent configuration lacks the host network:\n%s", r.Agent)
+	if len(r.Agent) > 0 {
+		t.Errorf("an address needs agent configuration:\n%s", r.Agent)
 	}
 }
