@@ -31,7 +31,7 @@ func (rootConn) Rooted() bool { return true }
 
 // runSecure runs a test in a secure cluster, where users need tokens. Each token's secret is its name: viewer and
 // developer have the built-in policies, elsewhere has full access to the namespace "other", and expired and revoked are
-// no longer valid.
+// no longer valid. developer and elsewhere have host access, because testJob is a native process.
 func runSecure(t *testing.T, f func(t *testing.T, h *testCluster)) {
 	t.Helper()
 	runClusterWith(t, true, func(t *testing.T, h *testCluster) {
@@ -42,7 +42,7 @@ func runSecure(t *testing.T, f func(t *testing.T, h *testCluster)) {
 			h.must(state.Enrol{Invitation: "5f3a81c2", SecretHash: "h", NodeID: id, Key: id, Role: role})
 		}
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "elsewhere", Namespaces: []state.NamespaceRule{
-			{Name: "other", Access: state.AccessWrite}}}})
+			writesWithHostAccess("other")}}})
 		for _, name := range []string{"viewer", "developer", "elsewhere", "expired", "revoked", "management"} {
 			h.token(name)
 		}
@@ -50,6 +50,12 @@ func runSecure(t *testing.T, f func(t *testing.T, h *testCluster)) {
 		h.advance(2 * time.Minute)
 		f(t, h)
 	})
+}
+
+func writesWithHostAccess(namespace string) state.NamespaceRule {
+	return state.NamespaceRule{
+		Name: namespace, Access: state.AccessWrite, Capabilities: []string{string(api.CapHostAccess)},
+	}
 }
 
 // token creates a token that is named after its policy or its state.
@@ -60,6 +66,8 @@ func (h *testCluster) token(name string) {
 	switch name {
 	case "management":
 		row.Type, row.Policies = state.TokenManagement, nil
+	case "developer":
+		row.Policies = append(row.Policies, "host-access")
 	case "expired":
 		row.TTL, row.Policies = time.Minute, []string{"developer"}
 	case "revoked":

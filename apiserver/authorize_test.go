@@ -113,7 +113,7 @@ func TestExecRequiresCapabilitiesInTheTasksNamespace(t *testing.T) {
 			policy      *state.ACLPolicy
 			want        bool
 		}{
-			"isolated":             {"alloc.exec", "server", exec, true},
+			"native process":       {"alloc.exec", "server", exec, false},
 			"only reads jobs":      {"alloc.exec", "server", granting("default", api.CapReadJob), false},
 			"on the node":          {"alloc.exec", "raw", exec, false},
 			"with alloc-node-exec": {"alloc.exec", "raw", granting("*", api.CapAllocExec, api.CapAllocNodeExec), true},
@@ -122,25 +122,6 @@ func TestExecRequiresCapabilitiesInTheTasksNamespace(t *testing.T) {
 			c := h.callWith(tt.route+" "+id+"?task="+tt.task, tt.policy,
 				granting("other", api.CapAllocExec, api.CapAllocNodeExec))
 			wantAllowed(t, name, c.checkAccess(h.current()), tt.want)
-		}
-	})
-}
-
-func TestExecAsAnotherUserRequiresAnUnprivilegedGroup(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *testCluster) {
-		for _, privileged := range []bool{false, true} {
-			job := testJob(map[bool]string{false: "plain", true: "privileged"}[privileged], 1)
-			g := &job.TaskGroups[0]
-			g.Networks = []state.Network{{Mode: state.NetworkNone}}
-			g.Tasks[0].Driver, g.Tasks[0].Config = "docker", map[string]any{"image": "a", "privileged": privileged}
-			route := "alloc.exec " + h.placeJob(job, "c1").ID
-
-			exec := granting("default", api.CapAllocExec)
-			wantAllowed(t, job.ID+", own user", h.callWith(route, exec).checkAccess(h.current()), true)
-			wantAllowed(t, job.ID, h.callWith(route+"?user=root", exec).checkAccess(h.current()), !privileged)
-
-			onNode := granting("default", api.CapAllocExec, api.CapAllocNodeExec)
-			wantAllowed(t, job.ID+", node", h.callWith(route+"?user=root", onNode).checkAccess(h.current()), true)
 		}
 	})
 }

@@ -44,7 +44,10 @@ func TestRefusalNamesTheCommandThatGrantsHostAccess(t *testing.T) {
 
 func TestPrivilegedTasksNeedHostAccess(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
-		container, process := h.placeJob(inContainer(testJob("web", 1)), "c1"), h.place("chore", "c1")
+		job := inContainer(testJob("web", 1))
+		job.TaskGroups[0].Networks[0].Mode = state.NetworkNone // the node has no pod network
+		container, process := h.placeJob(job, "c1"), h.place("chore", "c1")
+
 		const routes = "alloc.exec alloc.fs.cat alloc.fs.pack alloc.fs.unpack alloc.port-forward"
 		for route := range strings.FieldsSeq(routes) {
 			access := func(a *state.Alloc, policies ...string) error {

@@ -25,7 +25,7 @@ func TestConfinedJobGetsNoLaterHostVolume(t *testing.T) {
 			}
 			raw, err := json.Marshal(job)
 			if err == nil {
-				job, _, err = h.callWith("job.register", granting("*", capability)).parseJob(raw, "")
+				job, _, err = h.callWith("job.register", granting("*", api.CapSubmitJob, capability)).parseJob(raw, "")
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -39,8 +39,8 @@ func TestConfinedJobGetsNoLaterHostVolume(t *testing.T) {
 			return snap.VolumeTrouble(snap.Node("late"), k, g.Name, 0, new(g.Volumes["v"])) == nil
 		}
 
-		confined, trusted := submit("ci", api.CapDeployContainers), submit("ops", api.CapSubmitJob)
-		if !submit("ci", api.CapSubmitJob).SpecEqual(confined) {
+		confined, trusted := submit("ci", api.CapDeployContainers), submit("ops", api.CapHostAccess)
+		if !submit("ci", api.CapHostAccess).SpecEqual(confined) {
 			t.Error("the job changes with its submitter")
 		}
 
@@ -54,8 +54,8 @@ func TestConfinedJobGetsNoLaterHostVolume(t *testing.T) {
 		if mounts(confined) {
 			t.Error("the confined caller's job mounts the host volume")
 		}
-		if !mounts(trusted) || !mounts(submit("ci", api.CapSubmitJob)) {
-			t.Error("a job that was submitted with submit-job does not mount the host volume")
+		if !mounts(trusted) || !mounts(submit("ci", api.CapHostAccess)) {
+			t.Error("a job that was submitted with host access does not mount the host volume")
 		}
 	})
 }

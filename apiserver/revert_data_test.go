@@ -79,7 +79,7 @@ func TestRevertDataPermissions(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.updatedJob("notes")
 		read := []state.NamespaceRule{{Name: "*", Access: state.AccessRead}}
-		own := append(read, state.NamespaceRule{Name: "default", Access: state.AccessWrite})
+		own := append(read, writesWithHostAccess("default"))
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "storage", Volume: state.AccessWrite,
 			Namespaces: read}})
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "own", Volume: state.AccessWrite, Namespaces: own}})
@@ -107,7 +107,7 @@ func TestRevertDataPermissions(t *testing.T) {
 		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "other"}})
 		h.must(state.ShareVolume{Key: "notes", Namespaces: []string{"other"}})
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "team",
-			Namespaces: []state.NamespaceRule{{Name: "default", Access: state.AccessWrite}}}})
+			Namespaces: []state.NamespaceRule{writesWithHostAccess("default")}}})
 		h.token("team")
 		check("team", api.ErrForbidden)
 		h.must(state.ShareVolume{Key: "notes", Namespaces: []string{"other"}, Revoke: true})

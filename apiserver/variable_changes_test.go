@@ -47,7 +47,7 @@ func TestAppliedVariableIsAuditedOnce(t *testing.T) {
 
 func TestAppliedVariablesNeedWriteAccess(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
-		policy := granting("default", api.CapSubmitJob)
+		policy := granting("default", api.CapSubmitJob, api.CapHostAccess)
 		policy.Namespaces[0].Variables = []state.VariableRule{
 			{Path: "theirs", Capabilities: []string{state.VariableRead}},
 			{Path: "ours", Capabilities: []string{state.VariableRead, state.VariableWrite}},

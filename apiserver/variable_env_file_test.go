@@ -105,7 +105,7 @@ func TestWhoStoresEnvFiles(t *testing.T) {
 			token, job string
 			allowed    bool
 		}{
-			{"deployer", "root", true}, {"pipeline", "shop", true},
+			{"developer", "root", true}, {"deployer", "root", false}, {"pipeline", "shop", true},
 			{"pipeline", "root", false}, {"denied", "shop", false}, {"viewer", "shop", false},
 		} {
 			items := map[string]string{"A": "x"}

@@ -94,7 +94,7 @@ func TestHostVolumeRules(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.volumeNode()
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "ruled",
-			Namespaces:  []state.NamespaceRule{{Name: "other", Access: state.AccessWrite}},
+			Namespaces:  []state.NamespaceRule{writesWithHostAccess("other")},
 			HostVolumes: []state.HostVolumeRule{{Name: "cert*", Access: "read"}, {Name: "pg", Access: "deny"}}}})
 		h.token("ruled")
 		for _, step := range [][2]string{{"elsewhere", "other/certs"}, {"ruled", "certs"}} {

@@ -55,7 +55,7 @@ func TestBackupRestoreIncludesItsUnit(t *testing.T) {
 		}
 		h.must(state.ChangeBackups{Term: testTerm, Add: b})
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "team",
-			Namespaces: []state.NamespaceRule{{Name: "default", Access: state.AccessWrite}}}})
+			Namespaces: []state.NamespaceRule{writesWithHostAccess("default")}}})
 		h.token("team")
 		restore := func(name string) error {
 			_, err := h.as("s1", "team").RestoreBackup(t.Context(), name, &api.BackupRestoreRequest{},

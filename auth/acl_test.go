@@ -35,8 +35,8 @@ func TestAllows(t *testing.T) {
 			api.CapParseJob},
 			[]api.Capability{api.CapReadJob}, "a"},
 		{"write", rights(namespacePolicy("*", "write")), slices.DeleteFunc(api.NamespaceCapabilities(),
-			func(c api.Capability) bool { return c == api.CapCSIRegisterPlugin }),
-			[]api.Capability{api.CapVariables, api.CapCSIRegisterPlugin}, "a"},
+			func(c api.Capability) bool { return c == api.CapCSIRegisterPlugin || c == api.CapHostAccess }),
+			[]api.Capability{api.CapVariables, api.CapCSIRegisterPlugin, api.CapHostAccess}, "a"},
 		{"Nomad's name for reading volumes", rights(namespacePolicy("a", "", "csi-read-volume")),
 			[]api.Capability{api.CapVolumeRead}, []api.Capability{api.CapVolumeWrite, api.CapCSIMountVolume}, "a"},
 		{"only the most specific pattern applies", rights(namespacePolicy("*", "write"), namespacePolicy("team-*",
@@ -172,9 +172,6 @@ func TestCheck(t *testing.T) {
 		if err := CheckPolicy(p); err != nil || p.Validate() != nil {
 			t.Errorf("%s: %v, %v", p.Name, err, p.Validate())
 		}
-	}
-	if got := PoliciesWith(api.CapAllocNodeExec); !slices.Equal(got, []string{"developer"}) {
-		t.Errorf("policies with alloc-node-exec: %v", got)
 	}
 	if got := PoliciesWith(api.CapAllocExec); !slices.Equal(got, []string{"developer"}) {
 		t.Errorf("policies with alloc-exec: %v", got)
