@@ -107,3 +107,45 @@ func TestStoredHostAccessPolicyIsNotReplacedByTheBuiltInOne(t *testing.T) {
 		h.check(c.checkPolicyDeletion(h.current()))
 	})
 }
+
+func TestGitSourceGetsHostAccessFromASecondPolicy(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		h.follow()
+		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "other"}})
+		follow := func(policy string) error {
+			req := &api.StackFollowRequest{Policy: policy}
+			return errOf(h.as("s1", "management").FollowStack(t.Context(), "site", req, api.WriteOptions{}))
+		}
+		writeValues := func() error {
+			c := h.callWith("variable.put", h.policies("developer")...)
+			return c.checkAccessTo("default", "stacks/site/env", state.VariableWrite)
+		}
+
+		wantAllowed(t, "the values of an unprivileged source", writeValues(), true)
+		got := sourceGrantCommand(h.current(), "default", "site", auth.PolicyHostAccess)
+		if want := "`drover stack follow --policy developer,host-access site`"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+
+		wantCode(t, follow("host-access"), api.CodeInvalid)
+		wantCode(t, follow("developer,host-access@other"), api.CodeInvalid)
+		h.check(follow("developer,host-access"))
+		wantAllowed(t, "the values of a privileged source", writeValues(), false)
+	})
+}
+
+func TestSingleSignOnGetsHostAccessFromItsRule(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		settings := state.SSOSettings{Kind: state.SSOGitHub, URL: "https://issuer.example"}
+		rule := state.SSORule{Claims: map[string]string{"repository_id": "7"}, Policies: []string{"ci"}}
+		h.must(state.PutSSOIssuer{Name: "forge", Settings: settings})
+		h.must(state.AllowSSO{Issuer: "forge", IssuerIndex: h.current().SSOIssuer("forge").CreateIndex, Rule: rule})
+
+		token := &state.ACLToken{SSO: &state.SSOLogin{Issuer: "forge", Rules: []string{rule.Conditions()}}}
+		got := tokenGrantCommand(h.current(), token, auth.PolicyHostAccess)
+		const want = "`drover sso allow forge --claim repository_id=7 --policy host-access`"
+		if !strings.HasPrefix(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}

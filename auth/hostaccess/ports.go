@@ -68,12 +68,25 @@ func ownerOf(snap *state.Snapshot, number int) string {
 		return catalog
 	}
 
-	for n := range snap.Nodes() {
-		if slices.Contains(strings.Split(n.Attributes[state.AttrCatalogPorts], ","), strconv.Itoa(number)) {
-			return catalog
-		}
+	if anyNodeLists(snap, state.AttrCatalogPorts, number) {
+		return catalog
 	}
 	return ""
+}
+
+// isAgentPort reports whether the cluster refuses a port to every job, so that host access would not help.
+func isAgentPort(snap *state.Snapshot, number int) bool {
+	isOverlay := number == state.OverlayPort || number == state.EncryptedOverlayPort
+	return isOverlay || anyNodeLists(snap, state.AttrAgentPorts, number)
+}
+
+func anyNodeLists(snap *state.Snapshot, attribute string, number int) bool {
+	for n := range snap.Nodes() {
+		if slices.Contains(strings.Split(n.Attributes[attribute], ","), strconv.Itoa(number)) {
+			return true
+		}
+	}
+	return false
 }
 
 // heldPorts lists the ports that a version adds to its job, and that the ingress or a program of a node holds.
@@ -85,7 +98,7 @@ func heldPorts(snap *state.Snapshot, job *state.Job) (uses []string) {
 
 	for _, p := range fixedPorts(snap, job) {
 		kept := func(old port) bool { return old.number == p.number && old.covers(p.protocol) }
-		if slices.ContainsFunc(before, kept) || ownerOf(snap, p.number) != "" {
+		if slices.ContainsFunc(before, kept) || ownerOf(snap, p.number) != "" || isAgentPort(snap, p.number) {
 			continue
 		}
 		if holder := holderOf(snap, job, p); holder != "" {

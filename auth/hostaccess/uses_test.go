@@ -38,6 +38,7 @@ func TestPorts(t *testing.T) {
 		"DNS":               {53, st.All(), true},
 		"catalog":           {8500, st.All(), true},
 		"moved catalog":     {8501, attribute(state.AttrCatalogPorts, "8501"), true},
+		"refused anyway":    {4790, listens("4790/tcp"), false},
 		"program":           {9000, listens("22/tcp,9000/tcp"), true},
 		"other protocol":    {9000, listens("9000/udp"), false},
 		"other pool":        {9000, st.All(listens("9000/tcp"), otherPool), false},

@@ -69,7 +69,7 @@ func TestDispatchWithoutListJobs(t *testing.T) {
 
 		for extra, detach := range map[string]string{"": "--detach", `"read-job"`: "--detach=false"} {
 			h.must("acl", "policy", "apply", "ci",
-				write(`namespace "*" { capabilities = ["dispatch-job", `+extra+`] }`))
+				write(`namespace "*" { capabilities = ["dispatch-job", "host-access", `+extra+`] }`))
 			token := strings.TrimSpace(h.must("acl", "token", "create", "--policy", "ci", "-t", "{{.SecretID}}"))
 			h.must("job", "dispatch", detach, "--token", token, "p")
 		}

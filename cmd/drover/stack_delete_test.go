@@ -117,7 +117,8 @@ func TestStackDeleteCanBeRepeated(t *testing.T) {
 		if err != nil || first.Stopping == 0 {
 			t.Fatalf("got %+v (%v), want allocations that are stopping", first, err)
 		}
-		h.pipe("", "stack delete --yes shop "+h.secretFor("--policy", "developer"), 0, "variable "+file.Path)
+		developer := h.secretFor("--policy=developer", "--policy=host-access") // for the fake driver
+		h.pipe("", "stack delete --yes shop "+developer, 0, "variable "+file.Path)
 		if got := h.must("job", "list", "-o", "name") + h.must("var", "list", "-o", "name"); got != "" {
 			t.Errorf("these remain: %s", got)
 		}
