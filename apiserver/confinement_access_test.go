@@ -97,13 +97,12 @@ func TestInputsOfPrivilegedJobsNeedHostAccess(t *testing.T) {
 func TestStoredHostAccessPolicyIsNotReplacedByTheBuiltInOne(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: auth.PolicyHostAccess, Node: state.AccessRead}})
-		h.token(auth.PolicyHostAccess)
 
 		c := h.callWith("acl.policy.delete " + auth.PolicyHostAccess)
 		if err := c.checkPolicyDeletion(h.current()); !errors.Is(err, api.ErrConflict) {
 			t.Errorf("while a token has it: got %v", err)
 		}
-		h.must(state.DeleteACLToken{AccessorID: auth.PolicyHostAccess})
+		h.must(state.DeleteACLToken{AccessorID: "developer"})
 		h.check(c.checkPolicyDeletion(h.current()))
 	})
 }
