@@ -28,10 +28,12 @@ func TestCSICapabilities(t *testing.T) {
 		token := func(name string, rule state.NamespaceRule) string {
 			return c.tokenFor(&state.ACLPolicy{Name: name, Namespaces: []state.NamespaceRule{rule}})
 		}
-		owner := token("owner", state.NamespaceRule{Name: "default", Access: state.AccessWrite})
-		submitter := token("submitter", state.NamespaceRule{Name: "shop", Capabilities: []string{"submit-job"}})
+		owner := token("owner", state.NamespaceRule{Name: "default", Access: state.AccessWrite,
+			Capabilities: []string{"host-access"}})
+		submitter := token("submitter", state.NamespaceRule{Name: "shop",
+			Capabilities: []string{"submit-job", "host-access"}}) // for the fake driver
 		team := token("team", state.NamespaceRule{Name: "shop",
-			Capabilities: []string{"submit-job", "csi-write-volume", "csi-mount-volume"}})
+			Capabilities: []string{"submit-job", "host-access", "csi-write-volume", "csi-mount-volume"}})
 		send := func(token, method, path string, body any, status int, text string) string {
 			t.Helper()
 			data, _ := json.Marshal(body)
