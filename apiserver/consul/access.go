@@ -57,7 +57,7 @@ func (s *Server) sourceAccess(snap *snapshot, c client) [][]string {
 		return [][]string{policy, {job.Namespace}}
 	case job != nil:
 		return [][]string{{job.Namespace}}
-	case c.local, c.addr.IsLoopback():
+	case c.local, c.addr.IsLoopback(), s.hasAddress(snap, c.addr):
 		return [][]string{policy}
 	case snap.sources[c.addr] && limit == nil: // any task of that node can connect with its address
 		return [][]string{policy}
@@ -67,6 +67,12 @@ func (s *Server) sourceAccess(snap *snapshot, c client) [][]string {
 		return [][]string{policy}
 	}
 	return nil
+}
+
+// hasAddress reports whether an address is one of this node's, which is how DNS recognizes a process of the host.
+func (s *Server) hasAddress(snap *snapshot, addr netip.Addr) bool {
+	self := cmp.Or(snap.nodes[s.cfg.Self.ID], &s.cfg.Self)
+	return addr.String() == self.Address || slices.Contains(self.OtherAddresses, addr.String())
 }
 
 // seesPolicy reports whether the tasks of a job see the namespaces of the catalog's policy. limit may be nil.

@@ -20,6 +20,7 @@ func TestTaskSeesOnlyItsNamespace(t *testing.T) {
 		{"earlier job", pod, api.CatalogLimit{CreatedUpTo: 7}, []string{own, ofDefault}},
 		{"restricted namespace", pod, api.CatalogLimit{CreatedUpTo: 7, Except: []string{"shop"}}, []string{own}},
 		{"process on the host", "127.0.0.1", api.CatalogLimit{}, []string{ofDefault}},
+		{"process with the host's address", "10.0.0.1", api.CatalogLimit{}, []string{ofDefault}},
 		{"task behind the address of another node", "10.0.0.2", api.CatalogLimit{CreatedUpTo: 7}, nil},
 	} {
 		s := testServer(t)
