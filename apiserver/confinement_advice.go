@@ -7,7 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth"
-	"github.com/drover-io/drover/auth/sso"
+	"github.com/drover-io/drover/auth/sso/ruleflags"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
@@ -71,7 +71,7 @@ func tokenGrantCommand(snap *state.Snapshot, t *state.ACLToken, policy string) s
 
 	// A token from single sign-on is replaced at the next login, so the policy must come from a rule.
 	if rule := loginRule(snap, t.SSO); rule != nil {
-		return "`drover sso allow " + wording.ShellQuote(t.SSO.Issuer) + " " + sso.RuleFlags(*rule) + flag +
+		return "`drover sso allow " + wording.ShellQuote(t.SSO.Issuer) + " " + ruleflags.Format(*rule) + flag +
 			"`, which applies from the next login"
 	}
 

@@ -18,7 +18,8 @@ func page[Row, Item any](c *call, rows iter.Seq[*Row], key func(*Row) string, it
 		PerPage:   c.opts.perPage,
 		NextToken: c.opts.nextToken,
 	}
-	if whole := item; c.mayHide() { // a filter could otherwise test a hidden value
+	if c.mayHide() { // a filter could otherwise test a hidden value
+		whole := item
 		item = func(row *Row) Item { return shown(c, whole(row)) }
 	}
 	items, pos, err := listing.Page(c.ctx, q, rows, key, item)

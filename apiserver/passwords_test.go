@@ -52,7 +52,8 @@ func TestNoRouteShowsPasswordsToReaders(t *testing.T) {
 				if !strings.Contains(string(data), "hunter") && !passedFilter {
 					continue
 				}
-				if shownTo[token]++; token == "viewer" || token == "monitor" {
+				shownTo[token]++
+				if token == "viewer" || token == "monitor" {
 					t.Errorf("%s as %s: %s", path, token, data)
 				}
 			}

@@ -50,7 +50,7 @@ func TestOnlyHostAccessReachesTheNodes(t *testing.T) {
 	for _, p := range BuiltInPolicies() {
 		r := rights(p)
 		isRoot := r.Somewhere(api.CapHostAccess) || r.Somewhere(api.CapAllocNodeExec) ||
-			r.Somewhere(api.CapSubmitJob) && r.Allows(api.CapImageWrite, "")
+			(r.Somewhere(api.CapSubmitJob) && r.Allows(api.CapImageWrite, ""))
 		if isRoot != (p.Name == PolicyManagement) {
 			t.Errorf("policy %s alone reaches the nodes: %t", p.Name, isRoot)
 		}

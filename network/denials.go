@@ -67,7 +67,8 @@ func (r *ruleset) readFirewall() (all []inputTable, err error) {
 			}
 			all = append(all, inputTable{Table: p.Table, rules: rules, readOnly: slices.Contains(owned, p.Table)})
 		}
-		if t := &all[len(all)-1]; p.Chain.Hook == unix.NF_INET_LOCAL_IN {
+		t := &all[len(all)-1]
+		if p.Chain.Hook == unix.NF_INET_LOCAL_IN {
 			t.inputs = append(t.inputs, p.Chain.Name)
 		}
 	}
@@ -112,7 +113,8 @@ func (r *ruleset) setMarking(tables []inputTable) {
 
 // mayBeOutdated reports whether the firewall must be read again, although the kernel has reported no change.
 func (d *denials) mayBeOutdated(now time.Time) bool {
-	return d.err != nil || now.Sub(d.readAt) >= denialPollInterval && (d.changes || nft.HasLegacyRules())
+	isDue := now.Sub(d.readAt) >= denialPollInterval
+	return d.err != nil || (isDue && (d.changes || nft.HasLegacyRules()))
 }
 
 // fault describes why explicit denials may not hold, or returns "".
@@ -135,7 +137,7 @@ func (r *ruleset) writeDenials(published map[string][]setKey) error {
 	}
 
 	for _, protocol := range []string{"tcp", "udp"} {
-		if d.copies == nil || d.written && slices.Equal(d.published[protocol], published[protocol]) {
+		if d.copies == nil || (d.written && slices.Equal(d.published[protocol], published[protocol])) {
 			continue
 		}
 

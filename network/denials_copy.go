@@ -73,8 +73,8 @@ func (c *denialCopier) name(k copied) (name string, isNew bool) {
 // isPlainName reports whether a name is a letter followed by letters, digits, '-' and '_'.
 func isPlainName(name string) bool {
 	for i, r := range name {
-		isLetter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
-		mayFollow := '0' <= r && r <= '9' || r == '-' || r == '_'
+		isLetter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		mayFollow := ('0' <= r && r <= '9') || r == '-' || r == '_'
 		if !isLetter && (i == 0 || !mayFollow) {
 			return false
 		}
@@ -149,7 +149,7 @@ func (c *denialCopier) verdict(action nft.Action, target string, by cause) (nft.
 
 func (c *denialCopier) mayAccept(chain string) bool {
 	return slices.ContainsFunc(c.source[chain], func(w *nft.Written) bool {
-		return w.Action == nft.ActionAccept || w.VerdictMap != "" || w.Target != "" && c.mayAccept(w.Target)
+		return w.Action == nft.ActionAccept || w.VerdictMap != "" || (w.Target != "" && c.mayAccept(w.Target))
 	})
 }
 

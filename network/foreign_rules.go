@@ -71,7 +71,7 @@ func (r *ruleset) insertPassRules(tables []string) (chains []string, err error) 
 		chains = append(chains, opened...)
 		return err
 	})
-	r.passFailed = err != nil || r.passFailed && tables != nil
+	r.passFailed = err != nil || (r.passFailed && tables != nil)
 	return chains, err
 }
 

@@ -34,7 +34,8 @@ func TestEarlierProjectClosesOnlyOnRequest(t *testing.T) {
 		t.Error("closing has changed the allocation")
 	}
 
-	if h.job(first); !h.netGroup("shop").Closed {
+	h.job(first)
+	if !h.netGroup("shop").Closed {
 		t.Error("a revert has opened the project")
 	}
 }
@@ -90,7 +91,8 @@ func TestOnlyNewNamespacesAreIsolated(t *testing.T) {
 		register("old")
 		h.raise()
 		for namespace, want := range map[string]bool{"old": false, NamespaceDefault: false, "new": true} {
-			if register(namespace); h.snap().IsIsolated(namespace) != want {
+			register(namespace)
+			if h.snap().IsIsolated(namespace) != want {
 				t.Errorf("from level %d: %s is isolated: %t", level, namespace, !want)
 			}
 		}

@@ -106,7 +106,7 @@ func taggedPorts(tags []string) (ports []string) {
 	for _, tag := range tags {
 		key, value, _ := strings.Cut(tag, "=")
 		key = stabletext.ToLower(strings.TrimSpace(key))
-		if strings.HasPrefix(key, "traefik.") && strings.HasSuffix(key, ".server.port") || key == "traefik.port" {
+		if (strings.HasPrefix(key, "traefik.") && strings.HasSuffix(key, ".server.port")) || key == "traefik.port" {
 			ports = append(ports, strings.TrimSpace(value))
 		}
 	}

@@ -115,12 +115,14 @@ func volume(r state.VolumeRequest) state.VolumeRequest {
 }
 
 func probe(p state.Probe) state.Probe {
-	p.Command, p.Args, p.Path, p.Header = text(p.Command), words(p.Args), withoutQuery(p.Path), headers(p.Header)
+	p.Command, p.Args = text(p.Command), words(p.Args)
+	p.Path, p.Header = withoutQuery(p.Path), headers(p.Header)
 	return p
 }
 
 func service(s state.Service) state.Service {
-	s.Tags, s.CanaryTags, s.Meta, s.CanaryMeta = Tags(s.Tags), Tags(s.CanaryTags), Labels(s.Meta), Labels(s.CanaryMeta)
+	s.Tags, s.CanaryTags = Tags(s.Tags), Tags(s.CanaryTags)
+	s.Meta, s.CanaryMeta = Labels(s.Meta), Labels(s.CanaryMeta)
 	s.Checks = each(s.Checks, func(c state.ServiceCheck) state.ServiceCheck {
 		c.Command, c.Args, c.Body = text(c.Command), words(c.Args), text(c.Body)
 		c.Path, c.Header = withoutQuery(c.Path), headers(c.Header)

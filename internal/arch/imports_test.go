@@ -104,7 +104,8 @@ func TestClientsDoNotLinkTheAgent(t *testing.T) {
 	folders := strings.Fields("cmd config jobspecs status api state ui dist internal")
 	packages := strings.Fields(`health/affected health/preflight
 		apply/jobchange apply/git/forge apply/git/gitapply apply/git/gitfetch apply/git/stacksource
-		images volumes/imagevolume volumes/snaprestore regions nodes/machineid upgrade auth auth/trust`)
+		images volumes/imagevolume volumes/snaprestore regions nodes/machineid upgrade
+		auth auth/hostaccess auth/sso/ruleflags auth/trust`)
 
 	for _, system := range []string{"darwin", "windows"} {
 		cmd := exec.Command("go", "list", "-e", "-deps", "./cmd/drover")

@@ -111,7 +111,7 @@ func (t *Table) closedPortsAreStale(snap *state.Snapshot) bool {
 	}
 
 	for job := range snap.JobsDirtySince(t.table.Index) {
-		if j := snap.Job(job.Namespace, job.ID); inUse || j != nil && j.ClosesRoutedPorts {
+		if j := snap.Job(job.Namespace, job.ID); inUse || (j != nil && j.ClosesRoutedPorts) {
 			return true
 		}
 	}

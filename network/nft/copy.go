@@ -241,7 +241,7 @@ func (t Table) AddCopy(name string, s SetCopy) []Change {
 		list = append(list, nest(unix.NFTA_LIST_ELEM, m.attrs, verdict)...)
 
 		isLast := i == len(s.Members)-1
-		if isLast || len(list) > maxElementBytes && !s.Members[i+1].endsRange {
+		if isLast || (len(list) > maxElementBytes && !s.Members[i+1].endsRange) {
 			changes = append(changes, t.request(unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE,
 				stringAttr(unix.NFTA_SET_ELEM_LIST_SET, name), nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, list)))
 			list = nil

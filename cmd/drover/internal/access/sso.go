@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/auth/sso"
+	"github.com/drover-io/drover/auth/sso/ruleflags"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/state"
 )
@@ -45,7 +45,7 @@ Pull requests match only a rule that names their event_name or pipeline_source.`
 			return err
 		}
 
-		_, err := fmt.Fprintf(a.Out, "New logins at %s with %s get %s.\n", issuer, sso.RuleFlags(r),
+		_, err := fmt.Fprintf(a.Out, "New logins at %s with %s get %s.\n", issuer, ruleflags.Format(r),
 			cli.Join(r.Policies))
 		return err
 	})
@@ -65,7 +65,7 @@ meet another rule.`,
 			return err
 		}
 
-		removed := "the rule " + sso.RuleFlags(r)
+		removed := "the rule " + ruleflags.Format(r)
 		if len(r.Policies) > 0 {
 			removed = cli.Join(r.Policies) + " from " + removed
 		}
@@ -179,7 +179,7 @@ func writeIssuers(w io.Writer, issuers []api.SSOIssuerView) error {
 		}
 
 		for _, r := range i.Rules {
-			text += fmt.Sprintf("  Rule: %s --policy %s\n", sso.RuleFlags(r), strings.Join(r.Policies, " --policy "))
+			text += fmt.Sprintf("  Rule: %s --policy %s\n", ruleflags.Format(r), strings.Join(r.Policies, " --policy "))
 		}
 		if len(i.Rules) == 0 {
 			text += "  No rules, so all logins are refused. Add one with `drover sso allow`.\n"

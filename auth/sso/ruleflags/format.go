@@ -1,4 +1,4 @@
-package sso
+package ruleflags
 
 import (
 	"maps"
@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// RuleFlags returns the flags of `drover sso allow` that describe the conditions of a rule.
-func RuleFlags(r state.SSORule) string {
+// Format returns the flags of `drover sso allow` that describe the conditions of a rule.
+func Format(r state.SSORule) string {
 	var flags []string
 	if r.Group != "" {
 		flags = append(flags, "--group", wording.ShellQuote(r.Group))
