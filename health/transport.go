@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/wording"
+	"github.com/drover-io/drover/network/portcheck"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/status"
 )
@@ -47,6 +48,10 @@ func (o *overview) checkEncryption(nodes []*state.Node) {
 			o.add(encryptionLostProblem(n))
 		}
 	}
+	if unproven := portcheck.Unproven(o.snap); len(unproven) > 0 {
+		o.add(unprovenPortProblem(unproven))
+		return
+	}
 	if len(plain) == 0 || len(nodes) == 1 {
 		return
 	}
@@ -71,6 +76,36 @@ func (o *overview) checkEncryption(nodes []*state.Node) {
 		o.add(p)
 	default:
 		o.warn(p)
+	}
+}
+
+// unprovenPortProblem describes the nodes for which an upgraded cluster waits before it starts to encrypt.
+func unprovenPortProblem(nodes []*state.Node) state.Problem {
+	var closed, silent []string
+	for _, n := range nodes {
+		if peers := n.Attributes[portcheck.AttrUnreached]; peers != "" {
+			closed = append(closed, "from "+n.Name+" to "+peers)
+		} else {
+			silent = append(silent, n.Name)
+		}
+	}
+
+	port := fmt.Sprintf("UDP port %d", state.EncryptedOverlayPort)
+	why := "Encryption starts once " + port + " is open between all nodes."
+	if len(closed) > 0 {
+		why += " Probes get no reply " + strings.Join(closed[:min(len(closed), maxNamed)], "; ") + "."
+	}
+	if len(silent) > 0 {
+		why += " No result from " + wording.FirstNames(silent, maxNamed) + ": each node must run an upgraded agent."
+	}
+
+	return state.Problem{
+		Kind: state.ProblemEncryption, Subject: podNetworkSubject(),
+		What: "traffic between nodes is still unencrypted", Why: why,
+		Suggestions: []state.Suggested{
+			{Text: "Open " + port + " between all nodes"},
+			{Text: "Or disable encryption for the whole cluster", Command: setNetworkCommand + " --encryption off"},
+		},
 	}
 }
 

@@ -49,10 +49,10 @@ func iptablesDenials() []denialCase {
 
 func nftDenials() []denialCase {
 	const (
-		own   = "nft 'add table inet own; add chain inet own i { type filter hook input priority 0; policy drop; }'\n"
-		rule  = "nft add rule inet own "
-		zone  = own + "nft add chain inet own z; " + rule + "z tcp dport 22 accept; " + rule + "z reject\n"
-		bans  = own + "nft 'add set inet own s { type ipv4_addr; flags interval, timeout; }'; " +
+		own  = "nft 'add table inet own; add chain inet own i { type filter hook input priority 0; policy drop; }'\n"
+		rule = "nft add rule inet own "
+		zone = own + "nft add chain inet own z; " + rule + "z tcp dport 22 accept; " + rule + "z reject\n"
+		bans = own + "nft 'add set inet own s { type ipv4_addr; flags interval, timeout; }'; " +
 			rule + "i ip saddr @s drop\n"
 		ban   = "nft add element inet own s "
 		large = "(echo 'add element inet own s {'; for a in $(seq 40); do seq -f \"11.$a.%g.0/25,\" 0 250; done; " +

@@ -236,6 +236,7 @@ func (n *Network) Run(ctx context.Context) {
 	var probing sync.WaitGroup
 	defer panics.Wait(&probing)
 	probing.Go(func() { n.probePaths(ctx) })
+	probing.Go(func() { n.checkPort(ctx) })
 	probing.Go(func() { n.sweepConnections(ctx) })
 	poll := time.NewTimer(listenerPollInterval)
 	defer poll.Stop()

@@ -83,6 +83,7 @@ type Transport struct {
 	Isolated    bool   // the node does not encrypt, and a node that does rejects its plaintext
 	PathMTU     int    // the largest packet that reaches PathPeer, if full-size ones are dropped; otherwise 0
 	PathPeer    string // the name of a node
+	Port        PortCheck
 }
 
 // Transport returns the state of the links to other nodes. Config.Busy is called when it changes.
@@ -96,6 +97,7 @@ func (n *Network) Transport() Transport {
 // publishTransport publishes the state of the links to other nodes. n.mu must be held.
 func (n *Network) publishTransport() {
 	t := Transport{Key: n.publicKey, Unencrypted: n.unencrypted, PathMTU: n.narrow.mtu, PathPeer: n.narrow.peer.Name}
+	t.Port = n.port
 	t.Isolated = n.wg == nil && slices.ContainsFunc(n.table.Nodes, func(peer state.NetNode) bool {
 		return peer.Number != n.cfg.Number && peer.Key != "" && !n.cfg.allowsPlaintext(n.table, &peer)
 	})

@@ -41,6 +41,7 @@ type encryption struct {
 	capable     bool       // the link worked when the network was opened; never changes
 	lastAttempt time.Time  // when the link was last created, successfully or not
 	remapper    remapper
+	port        PortCheck
 }
 
 // wireguardClient configures a WireGuard link. It is a *tunnel.Process if the kernel lacks WireGuard.

@@ -37,7 +37,7 @@ func TestHealthOfLinksBetweenNodes(t *testing.T) {
 	}{
 		{name: "encrypted", encryption: "required", nodes: nodes{good, good}},
 		{name: "alone", encryption: "required", nodes: nodes{none}},
-		{name: "plaintext", nodes: nodes{good, good, none},
+		{name: "plaintext", encryption: "preferred", nodes: nodes{good, good, none},
 			warning: "traffic is unencrypted on 2 of 3 links between nodes On c, no module."},
 		{name: "forbidden", encryption: "required", nodes: nodes{good, none},
 			problem: "traffic is blocked on 1 of 1 links"},

@@ -3,6 +3,7 @@ package netleader
 import (
 	"context"
 
+	"github.com/drover-io/drover/network/portcheck"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/feature"
 )
@@ -21,10 +22,10 @@ func (c *Controller) RequireEncryption(ctx context.Context) error {
 
 // nextEncryption returns the mode that the leader should set now, or "" for none.
 //
-// Setting state.EncryptionPreferred changes no rule. It tells the nodes that the upgrade is final, so that they may
-// start to encrypt where their previous agents could not.
+// Setting state.EncryptionPreferred changes no rule. It tells the nodes that the upgrade is final and WireGuard's port
+// is open, so that they may start to encrypt where their previous agents could not.
 func nextEncryption(snap *state.Snapshot) string {
-	if snap.Level() < feature.EncryptedPods || snap.EncryptionChosen() {
+	if snap.Level() < feature.EncryptedPods || snap.EncryptionChosen() || len(portcheck.Unproven(snap)) > 0 {
 		return ""
 	}
 	if snap.NetworkSettings().Encryption == "" {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
+	"github.com/drover-io/drover/network/portcheck"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,6 +20,10 @@ func TestNextEncryption(t *testing.T) {
 		}
 	}
 	all, some := st.All(pods("a", 1, true), pods("b", 2, true)), st.All(pods("a", 1, true), pods("b", 2, false))
+	open := func(id string) st.Change {
+		return func(c *st.Cluster) { c.Node(id).Attributes = map[string]string{portcheck.AttrOpen: "true"} }
+	}
+	routed := func(c *st.Cluster) { c.Node("b").Attributes = map[string]string{state.AttrRouted: "true"} }
 	interim := state.SetNetworkDefault{Encryption: state.EncryptionPreferred, Automatic: true}
 	other := state.SetNetworkDefault{MTU: new(1300)}
 
@@ -28,7 +33,12 @@ func TestNextEncryption(t *testing.T) {
 		want    string
 	}{
 		"the upgrade is not final": {st.All(all, func(c *st.Cluster) { c.Level = 7 }), other, ""},
-		"the upgrade is final":     {some, other, state.EncryptionPreferred},
+		"the upgrade is final":     {st.All(some, open("a"), open("b")), other, state.EncryptionPreferred},
+		"no node has checked":      {some, other, ""},
+		"one node has checked":     {st.All(some, open("b")), other, ""},
+		"no path would change":     {all, other, state.EncryptionPreferred},
+		"a node is alone":          {pods("a", 1, false), other, state.EncryptionPreferred},
+		"a node has no tunnels":    {st.All(some, routed), other, state.EncryptionPreferred},
 		"a node does not encrypt":  {some, interim, ""},
 		"that node is down":        {st.All(some, st.Down("b")), interim, ""},
 		"that node was removed":    {st.All(some, st.Removed("b")), interim, state.EncryptionRequired},

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/network"
+	"github.com/drover-io/drover/network/portcheck"
 	"github.com/drover-io/drover/state"
 )
 
@@ -38,6 +39,11 @@ func describeTransport(n *state.Node, t network.Transport, routed bool) {
 	if t.Isolated {
 		n.Attributes[state.AttrNoPods] = "other nodes accept only encrypted traffic from this node, but " +
 			t.Unencrypted
+	}
+	if t.Port.Unreached != "" {
+		n.Attributes[portcheck.AttrUnreached] = t.Port.Unreached
+	} else if t.Port.Done {
+		n.Attributes[portcheck.AttrOpen] = "true"
 	}
 	if t.PathMTU > 0 {
 		n.Attributes[state.AttrPathMTU] = strconv.Itoa(t.PathMTU)
