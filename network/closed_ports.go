@@ -86,17 +86,7 @@ func (d *desiredState) closePorts(cfg Config, table *state.NetTable, closed []st
 		}
 	}
 
-	for _, n := range table.Nodes {
-		addrs := []netip.Addr{n.Public}
-		if !table.Remote(n.Number) { // here, another site's addresses belong to other machines
-			addrs = append(append(addrs, n.HostIP, n.Holds), closedPortsOf(table).Addresses[n.Number]...)
-		}
-		for _, ip := range addrs {
-			if ip.Is4() {
-				d.add(setCluster, ip)
-			}
-		}
-	}
+	d.sets[setCluster] = clusterAddresses(table)
 	sortSets(d.sets)
 }
 
@@ -186,4 +176,20 @@ func (r *ruleset) closeIPv6(desired desiredState, force bool) error {
 	}
 	r.closedIPv6 = rules
 	return nil
+}
+
+// clusterAddresses returns the elements of setCluster.
+func clusterAddresses(table *state.NetTable) (all []setKey) {
+	for _, n := range table.Nodes {
+		addrs := []netip.Addr{n.Public}
+		if !table.Remote(n.Number) { // here, another site's addresses belong to other machines
+			addrs = append(append(addrs, n.HostIP, n.Holds), closedPortsOf(table).Addresses[n.Number]...)
+		}
+		for _, ip := range addrs {
+			if ip.Is4() {
+				all = append(all, setKey(ip.AsSlice()))
+			}
+		}
+	}
+	return all
 }

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,17 +11,24 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/network/nft"
+	"github.com/drover-io/drover/state"
 )
 
 // Administrators write their rules in input chains, which a connection to a published port never meets, because it is
 // forwarded. The node therefore copies those chains into a table of its own, and shows it each new connection to such a
 // port before the translation. The copies keep the order of the rules, and omit the default policy; see denialCopier.
 
-// denialTable exists only while the machine's firewall has an explicit denial.
-var denialTable = nft.Table{Family: unix.NFPROTO_IPV4, Name: "drover-denials"}
+// denialTableName is the name of both denialTables.
+const denialTableName = "drover-denials"
+
+// denialTables hold the copies. Each rule stays in its family, so that nft lists and loads the copy as it does the
+// original. A table exists only while the machine's firewall has an explicit denial in that family.
+var denialTables = []nft.Table{
+	{Family: unix.NFPROTO_IPV4, Name: denialTableName}, {Family: unix.NFPROTO_INET, Name: denialTableName},
+}
 
 const (
-	// setPublishedPrefix and a protocol name the set of denialTable with the addresses and ports that are translated.
+	// setPublishedPrefix and a protocol name the set with the addresses and ports that are translated.
 	setPublishedPrefix = "published-"
 	// denialPriority follows connection tracking, and precedes the chain "lead".
 	denialPriority = -110
@@ -28,15 +36,38 @@ const (
 	denialPollInterval = 2 * time.Second
 )
 
-// denials holds what the node knows about denialTable.
+// denials holds what the node knows about denialTables.
 type denials struct {
-	copies    []nft.Change        // create its chains and their sets; nil if the table is not needed
-	published map[string][]setKey // the elements of its other sets
-	written   bool                // the kernel has both
+	reader   *nft.Conn     // only for followFirewall, which uses it without Network.mu
+	outdated chan struct{} // requests a call of followFirewall; capacity 1
+	watched  bool          // watchRules runs
 
-	readAt  time.Time
-	changes bool  // packets add elements to a set that was copied, or iptables-legacy has rules
-	err     error // of the last attempt to read or write
+	copied  firewallCopy
+	own     map[string][]setKey // the elements of denialSets
+	written bool                // the kernel has both
+
+	readAt time.Time
+	err    error // of the last attempt to read or write
+}
+
+// firewallCopy is what the node has derived from the rules of other programs.
+type firewallCopy struct {
+	tables        []nft.Table // those of denialTables that are needed
+	chains, rules []nft.Change
+	sets          []namedSet
+
+	changes bool // packets add elements to a set that was copied
+	marks   bool // see passMark
+}
+
+// denialSets returns the sets that select the connections for the copies.
+func denialSets() []nft.Set {
+	all := []nft.Set{{Name: setCluster, KeyType: nft.TypeAddress, KeySize: 4}}
+	for _, p := range transportProtocols {
+		all = append(all,
+			nft.Set{Name: setPublishedPrefix + p.name, KeyType: nft.Type(nft.TypeAddress, nft.TypePort), KeySize: 8})
+	}
+	return all
 }
 
 // inputTable holds the rules of another program's table, or of iptables-legacy.
@@ -48,10 +79,10 @@ type inputTable struct {
 }
 
 // readFirewall reads the tables that filter pod traffic.
-func (r *ruleset) readFirewall() (all []inputTable, err error) {
-	places, chainsErr := r.conn.Chains()
-	owned, ownedErr := r.conn.OwnedTables()
-	dormant, dormantErr := r.conn.DormantTables()
+func readFirewall(conn *nft.Conn) (all []inputTable, err error) {
+	places, chainsErr := conn.Chains()
+	owned, ownedErr := conn.OwnedTables()
+	dormant, dormantErr := conn.DormantTables()
 	if err := errors.Join(chainsErr, ownedErr, dormantErr); err != nil {
 		return nil, err
 	}
@@ -61,7 +92,7 @@ func (r *ruleset) readFirewall() (all []inputTable, err error) {
 			continue
 		}
 		if len(all) == 0 || all[len(all)-1].Table != p.Table { // the kernel lists them table by table
-			rules, err := r.conn.Rules(p.Table)
+			rules, err := conn.Rules(p.Table)
 			if err != nil {
 				return nil, err
 			}
@@ -77,44 +108,94 @@ func (r *ruleset) readFirewall() (all []inputTable, err error) {
 		return all, nil
 	}
 	rules, err := nft.LegacyRules()
-	return append(all, inputTable{inputs: []string{"INPUT"}, rules: rules, readOnly: true}), err
+	legacy := nft.Table{Family: unix.NFPROTO_IPV4}
+	return append(all, inputTable{Table: legacy, inputs: []string{"INPUT"}, rules: rules, readOnly: true}), err
 }
 
-// followFirewall copies the current rules of other programs. damaged is set if one may have changed denialTable.
-func (r *ruleset) followFirewall(damaged bool) {
-	d := &r.denials
-	d.readAt, d.written = time.Now(), d.written && !damaged
-	d.err = r.retryIfOvertaken(func() error {
-		tables, err := r.readFirewall()
-		if err != nil {
-			return err
+// read copies the current rules of other programs. That takes seconds if they have long lists of addresses.
+func (d *denials) read(cfg Config) (c firewallCopy, err error) {
+	err = retryIfOvertaken(d.reader, func() error {
+		tables, err := readFirewall(d.reader)
+		if err == nil {
+			c, err = copyFirewall(cfg, tables, d.reader.ReadSet)
 		}
-		r.setMarking(tables)
-
-		copies, changes, err := copyDenials(r.cfg, tables, r.conn.ReadSet)
-		if err != nil {
-			return err
-		}
-		d.written = d.written && slices.EqualFunc(copies, d.copies, nft.Change.Equal)
-		d.copies, d.changes = copies, changes || nft.HasLegacyRules()
-		return r.writeDenials(d.published)
+		return err
 	})
+	return c, err
 }
 
-// setMarking decides whether the node sets passMark.
-func (r *ruleset) setMarking(tables []inputTable) {
-	marks := slices.ContainsFunc(tables, func(t inputTable) bool {
-		return t.readOnly && slices.ContainsFunc(t.rules, acceptsPassMark)
-	})
-	if marks != r.marks {
-		r.marks, r.current = marks, nil
+// requestRead makes keepFollowingFirewall read the rules. One reading serves all requests that precede it.
+func (d *denials) requestRead() {
+	d.readAt = time.Now()
+	select {
+	case d.outdated <- struct{}{}:
+	default:
 	}
+}
+
+// keepFollowingFirewall serves requestRead until ctx is canceled.
+func (n *Network) keepFollowingFirewall(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-n.ruleset.denials.outdated:
+			n.followFirewall()
+		}
+	}
+}
+
+// followFirewall updates denialTables. It takes n.mu only to write the differences.
+func (n *Network) followFirewall() {
+	c, err := n.ruleset.denials.read(n.ruleset.cfg) // n.cfg may change meanwhile
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.ruleset.adoptFirewall(c, err)
+	if n.ruleset.current == nil {
+		_ = n.sync() // inspections retry it, and report n.syncErr
+	}
+}
+
+// adoptFirewall writes the result of denials.read.
+func (r *ruleset) adoptFirewall(c firewallCopy, err error) {
+	d := &r.denials
+	d.readAt, d.err = time.Now(), err
+	if err != nil {
+		return
+	}
+	if c.marks != r.marks {
+		r.marks, r.current = c.marks, nil
+	}
+
+	changes, ok := c.changesFrom(d.copied)
+	d.copied = c
+	d.written = d.written && ok && r.conn.Commit(changes...) == nil // otherwise all is written again
+	d.err = r.writeDenials(d.own)
+}
+
+// changesFrom returns the changes of set elements that turn old into c. ok is false if they do not suffice.
+func (c firewallCopy) changesFrom(old firewallCopy) (changes []nft.Change, ok bool) {
+	sameRules := slices.EqualFunc(c.chains, old.chains, nft.Change.Equal) &&
+		slices.EqualFunc(c.rules, old.rules, nft.Change.Equal)
+	if !sameRules || len(c.sets) != len(old.sets) {
+		return nil, false
+	}
+
+	for i, s := range c.sets {
+		more, ok := s.table.UpdateCopy(s.name, old.sets[i].SetCopy, s.SetCopy)
+		if !ok {
+			return nil, false
+		}
+		changes = append(changes, more...)
+	}
+	return changes, true
 }
 
 // mayBeOutdated reports whether the firewall must be read again, although the kernel has reported no change.
 func (d *denials) mayBeOutdated(now time.Time) bool {
 	isDue := now.Sub(d.readAt) >= denialPollInterval
-	return d.err != nil || (isDue && (d.changes || nft.HasLegacyRules()))
+	return d.err != nil || (isDue && (d.copied.changes || nft.HasLegacyRules()))
 }
 
 // fault describes why explicit denials may not hold, or returns "".
@@ -125,44 +206,57 @@ func (d *denials) fault() string {
 	return "cannot apply the firewall's input rules to published ports: " + oneLine(d.err)
 }
 
-// writeDenials updates denialTable in one transaction.
-func (r *ruleset) writeDenials(published map[string][]setKey) error {
+// writeDenials updates denialTables in one transaction. own has the elements of denialSets.
+func (r *ruleset) writeDenials(own map[string][]setKey) error {
 	d := &r.denials
 	var changes []nft.Change
-	if !d.written {
-		changes = []nft.Change{denialTable.Add(), denialTable.Delete()}
-		if d.copies != nil {
-			changes = append(changes, denialTable.Add())
+	for _, t := range denialTables {
+		if !d.written {
+			changes = append(changes, t.Add(), t.Delete())
+		}
+		if slices.Contains(d.copied.tables, t) {
+			changes = append(changes, d.ownChanges(t, own)...)
 		}
 	}
 
-	for _, protocol := range []string{"tcp", "udp"} {
-		if d.copies == nil || (d.written && slices.Equal(d.published[protocol], published[protocol])) {
-			continue
-		}
-
-		set := nft.Set{Name: setPublishedPrefix + protocol, KeyType: nft.Type(nft.TypeAddress, nft.TypePort),
-			KeySize: 8}
-		var elements []nft.Element
-		for _, key := range published[protocol] {
-			elements = append(elements, key.element(set))
-		}
-		changes = append(changes, denialTable.AddSet(set), denialTable.FlushSet(set.Name))
-		changes = append(changes, denialTable.AddElements(set.Name, elements)...)
-	}
 	if !d.written {
-		changes = append(changes, d.copies...)
+		changes = append(changes, d.copied.chains...)
+		for _, s := range d.copied.sets {
+			changes = append(changes, s.table.AddCopy(s.name, s.SetCopy)...)
+		}
+		changes = append(changes, d.copied.rules...)
 	}
 
 	err := r.conn.Commit(changes...)
-	d.published, d.written = published, err == nil
+	d.own, d.written = own, err == nil
 	return err
 }
 
-// publishedPorts returns the node's addresses and ports that are translated, by protocol and in ascending order. The
-// firewall itself decides about those that a process of the host has.
-func (d *desiredState) publishedPorts() map[string][]setKey {
-	all := map[string][]setKey{}
+// ownChanges returns the changes that create a table and bring its denialSets up to date.
+func (d *denials) ownChanges(t nft.Table, own map[string][]setKey) (changes []nft.Change) {
+	if !d.written {
+		changes = append(changes, t.Add())
+	}
+
+	for _, set := range denialSets() {
+		if d.written && slices.Equal(d.own[set.Name], own[set.Name]) {
+			continue
+		}
+
+		var elements []nft.Element
+		for _, key := range own[set.Name] {
+			elements = append(elements, key.element(set))
+		}
+		changes = append(changes, t.AddSet(set), t.FlushSet(set.Name))
+		changes = append(changes, t.AddElements(set.Name, elements)...)
+	}
+	return changes
+}
+
+// denialElements returns the elements of denialSets: the addresses of the nodes, and this node's addresses and ports
+// that are translated. The firewall itself decides about those that a process of the host has.
+func (d *desiredState) denialElements(table *state.NetTable) map[string][]setKey {
+	all := map[string][]setKey{setCluster: clusterAddresses(table)}
 	for port, addrs := range d.redirected {
 		for _, ip := range addrs {
 			at := newHostPort(ip, int(port))
@@ -173,7 +267,7 @@ func (d *desiredState) publishedPorts() map[string][]setKey {
 				_, mapped := d.translations[translationKey{mapPortsPrefix + protocol, at}]
 				_, ofHost := slices.BinarySearch(d.sets[setHostPrefix+protocol], key)
 				if (mapped || failsOver || d.services[at].slots != nil) && !ofHost {
-					all[protocol] = append(all[protocol], key)
+					all[setPublishedPrefix+protocol] = append(all[setPublishedPrefix+protocol], key)
 				}
 			}
 		}
@@ -182,33 +276,50 @@ func (d *desiredState) publishedPorts() map[string][]setKey {
 	return all
 }
 
-// copyDenials returns the changes that fill denialTable, or nil if no table has an explicit denial. changes is set if
-// packets add elements to a set that was copied.
-func copyDenials(
-	cfg Config, tables []inputTable, readSet func(nft.Table, string) (nft.SetCopy, error),
-) (copies []nft.Change, changes bool, err error) {
-	skipped := []nft.Rule{
-		nft.Join(nft.Begun, nft.Accept),
-		nft.Join(nft.InBy("lo"), nft.Accept),
-		nft.Join(nft.InByPrefix(cfg.podLinkPrefix()), nft.Accept),
-		nft.Join(nft.Protocol(unix.IPPROTO_TCP), nft.NotTo(setPublishedPrefix+"tcp"), nft.Accept),
-		nft.Join(nft.Protocol(unix.IPPROTO_UDP), nft.NotTo(setPublishedPrefix+"udp"), nft.Accept),
-		nft.Join(nft.NotProtocol(unix.IPPROTO_TCP), nft.NotProtocol(unix.IPPROTO_UDP), nft.Accept),
+// exemptions returns the rules that accept all but new connections to published ports from outside the cluster. The
+// pods of other nodes arrive with their node's address.
+func (c Config) exemptions(family byte) (rules []nft.Rule) {
+	var ipv4 nft.Rule // tells nft how to list the addresses
+	if family == unix.NFPROTO_INET {
+		ipv4 = nft.Match{}.Rule(nft.DialectInet)
+		rules = append(rules, nft.Join(nft.NotIPv4, nft.Accept))
 	}
 
+	return append(rules,
+		nft.Join(nft.Begun, nft.Accept),
+		nft.Join(nft.InBy("lo"), nft.Accept),
+		nft.Join(nft.InByPrefix(c.podLinkPrefix()), nft.Accept),
+		nft.Join(ipv4, nft.In(nft.Source, c.Range), nft.Accept),
+		nft.Join(ipv4, nft.Known(setCluster, nft.Source), nft.Accept),
+		nft.Join(ipv4, nft.Protocol(unix.IPPROTO_TCP), nft.NotTo(setPublishedPrefix+"tcp"), nft.Accept),
+		nft.Join(ipv4, nft.Protocol(unix.IPPROTO_UDP), nft.NotTo(setPublishedPrefix+"udp"), nft.Accept),
+		nft.Join(nft.NotProtocol(unix.IPPROTO_TCP), nft.NotProtocol(unix.IPPROTO_UDP), nft.Accept),
+	)
+}
+
+// copyFirewall copies the tables that have an explicit denial.
+func copyFirewall(
+	cfg Config, tables []inputTable, readSet func(nft.Table, string) (nft.SetCopy, error),
+) (all firewallCopy, err error) {
 	for i, t := range tables {
-		c := newDenialCopier(strconv.Itoa(i), t.rules, func(set string) (nft.SetCopy, error) {
+		all.marks = all.marks || (t.readOnly && slices.ContainsFunc(t.rules, acceptsPassMark))
+
+		into := nft.Table{Family: t.Family, Name: denialTableName}
+		c := newDenialCopier(into, strconv.Itoa(i), t.rules, func(set string) (nft.SetCopy, error) {
 			return readSet(t.Table, set)
 		})
 		for _, input := range t.inputs {
-			c.copyInput(input, skipped)
+			c.copyInput(input, cfg.exemptions(t.Family))
 		}
 		if c.err != nil {
-			return nil, false, fmt.Errorf("table %s: %w", t.Name, c.err)
+			return firewallCopy{}, fmt.Errorf("table %s: %w", t.Name, c.err)
 		}
+
 		if c.denies {
-			copies, changes = slices.Concat(copies, c.chains, c.sets, c.rules), changes || c.copiedGrowingSet
+			all.tables, all.sets = append(all.tables, into), append(all.sets, c.sets...)
+			all.chains, all.rules = append(all.chains, c.chains...), append(all.rules, c.rules...)
+			all.changes = all.changes || c.copiedGrowingSet
 		}
 	}
-	return copies, changes, nil
+	return all, nil
 }

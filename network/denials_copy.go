@@ -19,20 +19,31 @@ const (
 // firewalldBanZones are the zones to which a source is added in order to ban it.
 var firewalldBanZones = []string{"filter_IN_drop", "filter_IN_block"}
 
-// denialCopier copies the input chains of one table into denialTable. It keeps a rule that drops or rejects only if
-// that is explicit: the rule names an address or a port, or one that leads to it does. The others are the default
-// policy.
+// denialCopier copies the input chains of one table into the denial table of its family. It keeps a rule that drops or
+// rejects only if that is explicit: the rule names an address or a port, or one that leads to it does. The others are
+// the default policy. Where it cannot copy a test, it errs toward accepting.
 type denialCopier struct {
+	table   nft.Table
 	prefix  string // of the names of the copies
 	source  foreignChains
 	growing map[string]bool // the sets to which rules add elements
+	metered map[string]bool // those whose elements have a limit
 	readSet func(name string) (nft.SetCopy, error)
 	names   map[copied]string
 
-	chains, sets, rules []nft.Change // must be applied in this order
-	denies              bool         // a copy drops packets
-	copiedGrowingSet    bool
-	err                 error
+	chains, rules    []nft.Change
+	sets             []namedSet
+	anonymous        int  // how many such sets the rules have
+	denies           bool // a copy drops packets
+	copiedGrowingSet bool
+	err              error
+}
+
+// namedSet is the copy of a named set.
+type namedSet struct {
+	nft.SetCopy
+	table nft.Table
+	name  string
 }
 
 // copied identifies a copy. A chain may have two, if it serves both an explicit rule and the default policy.
@@ -47,11 +58,15 @@ type cause struct {
 	address  bool // the last one names an address
 }
 
-func newDenialCopier(prefix string, rules []nft.Written, readSet func(string) (nft.SetCopy, error)) *denialCopier {
-	c := &denialCopier{prefix: prefix, readSet: readSet, names: map[copied]string{}, growing: map[string]bool{}}
+func newDenialCopier(
+	into nft.Table, prefix string, rules []nft.Written, readSet func(string) (nft.SetCopy, error),
+) *denialCopier {
+	c := &denialCopier{table: into, prefix: prefix, readSet: readSet, names: map[copied]string{},
+		growing: map[string]bool{}, metered: map[string]bool{}}
 	c.source, _ = splitRules(rules)
 	for _, w := range rules {
 		c.growing[w.AddsTo] = true
+		c.metered[w.AddsTo] = c.metered[w.AddsTo] || w.Meters
 	}
 	return c
 }
@@ -62,7 +77,7 @@ func (c *denialCopier) name(k copied) (name string, isNew bool) {
 		return name, false
 	}
 
-	// Sets without a name have a generated one, which nft would not load from a saved ruleset.
+	// nft would not load every name from a saved ruleset.
 	c.names[k] = fmt.Sprintf("%.64s-%s-%d", cmp.Or(k.chain, "set"), c.prefix, len(c.names))
 	if k.chain != "" && !isPlainName(k.chain) {
 		c.names[k] = fmt.Sprintf("chain-%s-%d", c.prefix, len(c.names)-1)
@@ -85,10 +100,10 @@ func isPlainName(name string) bool {
 // copyInput copies a base chain, after the rules that select the packets for it.
 func (c *denialCopier) copyInput(chain string, first []nft.Rule) {
 	name, _ := c.name(copied{chain: chain})
-	c.chains = append(c.chains, denialTable.AddChain(nft.Chain{Name: name, Kind: "filter",
+	c.chains = append(c.chains, c.table.AddChain(nft.Chain{Name: name, Kind: "filter",
 		Hook: unix.NF_INET_PRE_ROUTING, Priority: denialPriority}))
 	for _, r := range first {
-		c.rules = append(c.rules, denialTable.AddRule(name, r))
+		c.rules = append(c.rules, c.table.AddRule(name, r))
 	}
 	c.copyRules(chain, name, false)
 }
@@ -96,7 +111,7 @@ func (c *denialCopier) copyInput(chain string, first []nft.Rule) {
 func (c *denialCopier) copyChain(chain string, explicit bool) string {
 	name, isNew := c.name(copied{chain: chain, by: cause{explicit: explicit}})
 	if isNew {
-		c.chains = append(c.chains, denialTable.AddChain(nft.Chain{Name: name}))
+		c.chains = append(c.chains, c.table.AddChain(nft.Chain{Name: name}))
 		c.copyRules(chain, name, explicit)
 	}
 	return name
@@ -104,28 +119,50 @@ func (c *denialCopier) copyChain(chain string, explicit bool) string {
 
 func (c *denialCopier) copyRules(from, to string, explicit bool) {
 	for _, w := range c.source[from] {
-		if _, portable := w.Condition(func(set string) string { return set }); !portable {
+		condition, ok := w.Condition(c.metered)
+		if !ok {
 			continue
 		}
 
 		subject := w.Subject()
 		by := cause{explicit: explicit || subject.Port, address: subject.Address}
-		action, target := c.verdict(w.Action, w.Target, by)
-		if action == nft.ActionNone && w.VerdictMap == "" && !w.Remembers {
+		if condition.Wider || w.Queues {
+			// Without this rule, a later denial would close the port to the clients that it lets in.
+			if w.Action == nft.ActionReturn || w.Action == nft.ActionGoto || c.ruleMayAccept(w) {
+				c.addRule(to, condition, w.VerdictMap, nil, nft.Accept)
+			}
 			continue
 		}
 
-		rule, _ := w.Condition(func(set string) string {
-			if set == w.VerdictMap {
-				return c.copySet(set, by)
-			}
-			return c.copySet(set, cause{})
-		})
-		if action != nft.ActionNone {
-			rule = nft.Join(rule, nft.Do(action, target))
+		// A default policy must not record the clients of a published port, or another rule would ban them.
+		remembers := w.Remembers && w.Action != nft.ActionRefuse
+		if action, target := c.verdict(w.Action, w.Target, by); action != nft.ActionNone {
+			c.addRule(to, condition, "", nil, nft.Do(action, target))
+		} else if w.VerdictMap != "" || remembers {
+			c.addRule(to, condition, w.VerdictMap, &by, nil)
 		}
-		c.rules = append(c.rules, denialTable.AddRule(to, rule))
 	}
+}
+
+// addRule adds a rule along with its sets. by is the cause of the verdicts in verdictMap, or nil to omit that map.
+func (c *denialCopier) addRule(chain string, tests nft.Condition, verdictMap string, by *cause, verdict nft.Rule) {
+	var changes []nft.Change
+	rule := tests.Rule(func(set string) string {
+		k := copied{set: set}
+		if set == verdictMap {
+			if by == nil {
+				return ""
+			}
+			k.by = *by
+		}
+
+		name, anonymous := c.copySet(k)
+		changes = append(changes, anonymous...)
+		return name
+	})
+
+	changes = append(changes, c.table.AddRule(chain, nft.Join(rule, verdict)))
+	c.rules = append(c.rules, nft.Together(changes...))
 }
 
 // verdict returns what the copy of a rule, or of an element of a verdict map, does.
@@ -148,27 +185,36 @@ func (c *denialCopier) verdict(action nft.Action, target string, by cause) (nft.
 }
 
 func (c *denialCopier) mayAccept(chain string) bool {
-	return slices.ContainsFunc(c.source[chain], func(w *nft.Written) bool {
-		return w.Action == nft.ActionAccept || w.VerdictMap != "" || (w.Target != "" && c.mayAccept(w.Target))
-	})
+	return slices.ContainsFunc(c.source[chain], c.ruleMayAccept)
 }
 
-func (c *denialCopier) copySet(set string, by cause) string {
-	name, isNew := c.name(copied{set: set, by: by})
-	if !isNew {
-		return name
+func (c *denialCopier) ruleMayAccept(w *nft.Written) bool {
+	return w.Action == nft.ActionAccept || w.Queues || w.VerdictMap != "" || (w.Target != "" && c.mayAccept(w.Target))
+}
+
+// copySet returns the name of a set's copy. If the set is anonymous, it also returns the changes that create it.
+func (c *denialCopier) copySet(k copied) (name string, anonymous []nft.Change) {
+	if name, found := c.names[k]; found {
+		return name, nil
 	}
 
-	s, err := c.readSet(set)
+	s, err := c.readSet(k.set)
 	if err != nil {
-		c.err = fmt.Errorf("read set %s: %w", set, err)
+		c.err = fmt.Errorf("read set %s: %w", k.set, err)
 	}
 	for i := range s.Members {
 		m := &s.Members[i]
-		m.Action, m.Target = c.verdict(m.Action, m.Target, by)
+		m.Action, m.Target = c.verdict(m.Action, m.Target, k.by)
 	}
 
-	c.sets = append(c.sets, denialTable.AddCopy(name, s)...)
-	c.copiedGrowingSet = c.copiedGrowingSet || c.growing[set]
-	return name
+	if s.Anonymous {
+		c.anonymous++
+		name = fmt.Sprintf("__set-%s-%d", c.prefix, c.anonymous)
+		return name, c.table.AddCopy(name, s)
+	}
+
+	name, _ = c.name(k)
+	c.sets = append(c.sets, namedSet{s, c.table, name})
+	c.copiedGrowingSet = c.copiedGrowingSet || c.growing[k.set]
+	return name, nil
 }

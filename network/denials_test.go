@@ -43,6 +43,11 @@ func iptablesDenials() []denialCase {
 			input + "-p tcp -m multiport --dports 1,5432 -j f2b\niptables -I f2b -s 172.31.0.100 -j REJECT", true},
 		{"a chain for the default policy", logDrop + input + "-s 192.0.2.1 -j L; " + input + "-j L", false},
 		{"the same chain for an address", logDrop + input + "-s 172.31.0.100 -j L; " + input + "-j L", true},
+		{"a final rule that records", input + "-p tcp -m recent --set -j REJECT", false},
+		{"a trap for scanners", input + "-p tcp -m recent --update --seconds 60 -j DROP; " +
+			input + "-p tcp -m recent --set -j REJECT; " + input + "-p tcp -m recent --rcheck -j DROP", false},
+		{"an exception with a limit", input + "-p tcp -m connlimit --connlimit-upto 99 -j ACCEPT; " +
+			input + "-p tcp --dport 5432 -j DROP", false},
 		{"a range", input + "-m iprange --src-range 172.31.0.90-172.31.0.110 -m comment --comment ban -j DROP", true},
 	}
 }
@@ -54,6 +59,8 @@ func nftDenials() []denialCase {
 		zone = own + "nft add chain inet own z; " + rule + "z tcp dport 22 accept; " + rule + "z reject\n"
 		bans = own + "nft 'add set inet own s { type ipv4_addr; flags interval, timeout; }'; " +
 			rule + "i ip saddr @s drop\n"
+		deny  = rule + "i tcp dport 5432 drop"
+		meter = "meter m { ip saddr limit rate 100/second } "
 		ban   = "nft add element inet own s "
 		large = "(echo 'add element inet own s {'; for a in $(seq 40); do seq -f \"11.$a.%g.0/25,\" 0 250; done; " +
 			"echo '172.31.0.96/28 }') | nft -f -"
@@ -66,6 +73,15 @@ func nftDenials() []denialCase {
 		{"IPv6", own + rule + "i meta nfproto ipv6 tcp dport 5432 drop; " + rule + "i ip6 saddr ::/0 drop", false},
 		{"a verdict map", own + rule + "i tcp dport vmap { 22 : accept, 5432 : drop }", true},
 		{"a concatenation", own + rule + "i ip saddr . tcp dport { 172.31.0.0/24 . 5432 } drop", true},
+		{"an accepting meter", own + rule + "i tcp dport 5432 " + meter + "accept; " + deny, false},
+		{"a meter for another port", own + rule + "i tcp dport 22 " + meter + "accept; " + deny, true},
+		{"a meter before a jump", own + "nft add chain inet own z; " + rule + "z accept; " +
+			rule + "i " + meter + "jump z; " + deny, false},
+		{"a meter before a map", own + rule + "i " + meter + "tcp dport vmap { 5432 : accept }; " + deny, false},
+		{"a dropping meter", own + rule + "i tcp dport 5432 meter m { ip saddr limit rate over 9/second } drop", false},
+		{"a test of TCP options", own + rule + "i tcp option maxseg size 500-9000 accept; " + deny, false},
+		{"a final rule that records", own + "nft 'add set inet own s { type ipv4_addr; flags dynamic; }'; " +
+			rule + "i add @s { ip saddr } ct state new drop", false},
 		{"a zone", zone + rule + "i ip saddr 172.31.0.0/24 jump z", false},
 		{"a rule in a zone", zone + rule + "i iifname vmap { eth0 : goto z }\n" +
 			"nft insert rule inet own z tcp dport 5432 drop", true},
@@ -75,7 +91,7 @@ func nftDenials() []denialCase {
 		{"a lifted ban", bans + ban + "{ 172.31.0.100 }\nnft flush set inet own s", false},
 		{"an expired ban", bans + ban + "{ 172.31.0.100 timeout 1s }", false},
 		{"a dormant table", own + rule + "i tcp dport 5432 drop\nnft 'add table inet own { flags dormant; }'", false},
-		{"a changed copy", own + rule + "i tcp dport 5432 drop\nnft flush table ip drover-denials", true},
+		{"a changed copy", own + rule + "i tcp dport 5432 drop\nnft flush table inet drover-denials", true},
 	}
 }
 
@@ -138,10 +154,12 @@ func TestLegacyRulesAreReadWithoutNotification(t *testing.T) {
 	m := lan(t, 1500)[0]
 	m.serve(t, Pod{AllocID: "db", Slot: 5, Ports: []state.AllocPort{{HostPort: 5432, To: 80}}})
 	m.inspections(t, 1)
+	m.readRequestedFirewall(t)
 
 	m.shell(t, "iptables-legacy -A INPUT -p tcp --dport 5432 -j DROP")
 	m.ruleset.denials.readAt = m.ruleset.denials.readAt.Add(-denialPollInterval)
 	m.inspections(t, 1)
+	m.readRequestedFirewall(t)
 	if connects(t, ownNamespace, "172.31.0.1:5432", false) {
 		t.Error("the port is open")
 	}

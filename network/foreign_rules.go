@@ -66,7 +66,7 @@ func baseChains(all []nft.Place) map[nft.Table][]nft.Chain {
 // insertPassRules puts the pass rules in their places, in the given tables or in all if tables is nil. It returns the
 // chains that had none before.
 func (r *ruleset) insertPassRules(tables []string) (chains []string, err error) {
-	err = r.retryIfOvertaken(func() error {
+	err = retryIfOvertaken(r.conn, func() error {
 		opened, err := r.tryPassRules(tables)
 		chains = append(chains, opened...)
 		return err
@@ -79,7 +79,7 @@ func (r *ruleset) insertPassRules(tables []string) (chains []string, err error) 
 // report and retry a failure, which must not keep pods from starting. n.mu must be held.
 func (n *Network) prepareFirewall(desired *desiredState) {
 	r := n.ruleset
-	if err := r.writeDenials(desired.publishedPorts()); err != nil {
+	if err := r.writeDenials(desired.denialElements(n.table)); err != nil {
 		r.denials.err = err
 	}
 
@@ -206,6 +206,11 @@ func (n *Network) watchRules(commits iter.Seq[nft.Foreign]) {
 func (n *Network) handleForeignCommit(commit nft.Foreign) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if commit.Program == "" || slices.Contains(commit.Tables, denialTableName) {
+		n.ruleset.denials.written = false
+	}
+	n.ruleset.denials.watched = true
+
 	err := n.restoreRules(commit)
 	if err == nil && commit.Program != "" {
 		n.foreignCommits++
@@ -216,9 +221,9 @@ func (n *Network) handleForeignCommit(commit nft.Foreign) error {
 // restoreRules undoes the effects of one transaction of another program, or of any number of transactions if the
 // program is unknown. n.mu must be held.
 func (n *Network) restoreRules(commit nft.Foreign) error {
-	touches := func(t nft.Table) bool { return commit.Program == "" || slices.Contains(commit.Tables, t.Name) }
-	n.ruleset.followFirewall(touches(denialTable))
-	if touches(table) {
+	touchesTable := commit.Program == "" || slices.Contains(commit.Tables, table.Name)
+	n.ruleset.denials.requestRead()
+	if touchesTable {
 		n.ruleset.current = nil
 	}
 	if n.ruleset.current == nil {
@@ -226,7 +231,7 @@ func (n *Network) restoreRules(commit nft.Foreign) error {
 			return err
 		}
 	}
-	if commit.Program != "" && touches(table) {
+	if commit.Program != "" && touchesTable {
 		n.cfg.Event("Network Repaired",
 			fmt.Sprintf("%s changed the nftables rules of the pod network. They have been restored.", commit))
 	}

@@ -118,7 +118,7 @@ func TestOnlyOvertakenUpdatesAreRetried(t *testing.T) {
 		{"always overtaken", 99, 99, errOvertaken},
 	} {
 		attempts := 0
-		err := m.ruleset.retryIfOvertaken(func() error {
+		err := retryIfOvertaken(m.ruleset.conn, func() error {
 			attempts++
 			if attempts <= c.overtaken {
 				m.shell(t, "nft 'add table ip other; delete table ip other'")

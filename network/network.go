@@ -186,7 +186,7 @@ func (n *Network) open() (err error) {
 	if o, err := observe(n.cfg, 0); err == nil { // otherwise, the first inspection adds the guard
 		n.ruleset.guard = n.cfg.forwardGuard(o)
 	}
-	n.ruleset.followFirewall(true)
+	n.ruleset.adoptFirewall(n.ruleset.denials.read(n.cfg))
 	if err := n.sync(); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (n *Network) Close() error {
 		n.observer = nil
 	}
 	if n.ruleset != nil {
-		errs = append(errs, n.ruleset.conn.Close())
+		errs = append(errs, n.ruleset.conn.Close(), n.ruleset.denials.reader.Close())
 	}
 	if n.sweeper != nil {
 		errs = append(errs, n.sweeper.close())
@@ -238,6 +238,7 @@ func (n *Network) Run(ctx context.Context) {
 	probing.Go(func() { n.probePaths(ctx) })
 	probing.Go(func() { n.checkPort(ctx) })
 	probing.Go(func() { n.sweepConnections(ctx) })
+	probing.Go(func() { n.keepFollowingFirewall(ctx) })
 	poll := time.NewTimer(listenerPollInterval)
 	defer poll.Stop()
 	inspect := time.NewTimer(0)

@@ -54,6 +54,17 @@ func (m *machine) changeFirewall(t *testing.T, script string) {
 	for line := range strings.Lines(script) {
 		m.shell(t, line)
 		m.in(t, func() error { return m.handleForeignCommit(nft.Foreign{}) })
+		m.readRequestedFirewall(t)
+	}
+}
+
+// readRequestedFirewall does what keepFollowingFirewall would.
+func (m *machine) readRequestedFirewall(t *testing.T) {
+	t.Helper()
+	select {
+	case <-m.ruleset.denials.outdated:
+		m.in(t, func() error { m.followFirewall(); return nil })
+	default:
 	}
 }
 

@@ -149,13 +149,16 @@ func (n *Network) reconcileRules() error {
 		return fmt.Errorf("read the generation of the nftables rules: %w", err)
 	}
 	if foreign != n.foreignCommits || n.ruleset.passFailed {
+		if d := &n.ruleset.denials; !d.watched { // otherwise watchRules learns whether they have changed
+			d.written = false
+		}
 		if err := n.restoreRules(nft.Foreign{}); err != nil {
 			return err
 		}
 		n.foreignCommits = foreign
 	}
 	if n.ruleset.denials.mayBeOutdated(time.Now()) {
-		n.ruleset.followFirewall(false)
+		n.ruleset.denials.requestRead()
 	}
 
 	portsChanged := n.hostPorts.hasExpired(time.Now()) || !slices.Equal(n.closed, n.closedPorts())

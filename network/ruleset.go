@@ -66,7 +66,12 @@ func openRuleset(cfg Config) (*ruleset, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to nftables: %w", err)
 	}
-	return &ruleset{cfg: cfg, conn: conn, blockedBy: map[nft.Table]bool{}}, nil
+	reader, err := nft.Open()
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("connect to nftables: %w", err), conn.Close())
+	}
+	return &ruleset{cfg: cfg, conn: conn, blockedBy: map[nft.Table]bool{},
+		denials: denials{reader: reader, outdated: make(chan struct{}, 1)}}, nil
 }
 
 // apply updates the nftables table to match desired, and deletes the conntrack entries of UDP flows whose backend has
@@ -93,7 +98,7 @@ func (r *ruleset) apply(desired desiredState) error {
 	// The cached state is outdated if another program has changed the table, and the notification has not arrived yet.
 	var err error
 	if r.current == nil || write() != nil {
-		err = r.retryIfOvertaken(write)
+		err = retryIfOvertaken(r.conn, write)
 	}
 	if err != nil {
 		return fmt.Errorf("write the pod network's rules: %w", err)
@@ -114,16 +119,16 @@ var errOvertaken = errors.New("another program keeps changing nftables")
 // retryIfOvertaken calls update, which reads rules and then changes them, and calls it again if it has failed during a
 // transaction of another program. Such a transaction interrupts a listing, or deletes the rules that a change refers
 // to. ufw and Docker commit dozens in a row when they start.
-func (r *ruleset) retryIfOvertaken(update func() error) (err error) {
+func retryIfOvertaken(conn *nft.Conn, update func() error) (err error) {
 	const attempts = 5
 
 	for range attempts {
-		before, beforeErr := r.conn.ForeignCommits()
+		before, beforeErr := conn.ForeignCommits()
 		if err = update(); err == nil {
 			return nil
 		}
 
-		after, afterErr := r.conn.ForeignCommits()
+		after, afterErr := conn.ForeignCommits()
 		if beforeErr != nil || afterErr != nil || after == before {
 			return err
 		}

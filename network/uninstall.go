@@ -60,7 +60,8 @@ func removeLink(l netlink.Link) error {
 }
 
 // ownTables has the name under which each of Drover's tables is listed.
-var ownTables = map[nft.Table]string{table: table.Name, denialTable: denialTable.Name, tableIPv6: "ip6 " + table.Name}
+var ownTables = map[nft.Table]string{table: table.Name, tableIPv6: "ip6 " + table.Name,
+	denialTables[0]: denialTableName, denialTables[1]: "inet " + denialTableName}
 
 // nftablesTraces returns Drover's tables and its rules in other programs' tables. It returns nothing if the kernel
 // lacks nftables.

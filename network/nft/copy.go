@@ -25,6 +25,8 @@ func (w Written) Subject() (s Subject) {
 			loaded = Subject{loaded.Address || field.Address, loaded.Port || field.Port}
 		case "cmp", "range", "lookup":
 			tested, loaded = Subject{loaded.Address, loaded.Port && !isNegated(name, data)}, Subject{}
+		case "dynset":
+			loaded = Subject{}
 		case "match":
 			tested = extensionSubject(parseString(findAttr(data, unix.NFTA_MATCH_NAME)),
 				findAttr(data, unix.NFTA_MATCH_INFO))
@@ -78,35 +80,91 @@ func extensionSubject(name string, info []byte) Subject {
 	case "conntrack":
 		flags := binary.NativeEndian.Uint16(info[ctFlags:])
 		return Subject{flags&(ctTestsSource|ctTestsAsked) != 0, flags&ctTestsAskedPort != 0}
+	case "recent":
+		const command, set = 8, 2 // --set records every packet, and matches it
+		return Subject{Address: info[command]&set == 0}
 	}
-	return Subject{Address: slices.Contains([]string{"iprange", "set", "recent", "mac", "geoip"}, name)}
+	return Subject{Address: slices.Contains([]string{"iprange", "set", "mac", "geoip"}, name)}
 }
 
-// Condition returns the tests of the rule, without its actions, for an IPv4 chain at the prerouting hook. rename gives
-// the name of each set there. ok is false if the rule cannot match in such a chain.
-func (w Written) Condition(rename func(set string) string) (r Rule, ok bool) {
-	loadedFamily := false
+// Condition holds the tests of a rule that work at the prerouting hook. It must be used in a table of the rule's own
+// family, because nft interprets expressions by the family, and may crash on those of another.
+type Condition struct {
+	// Wider is set if a test is missing, so that the condition matches more packets than the rule does.
+	Wider bool
+
+	tests Rule
+}
+
+// Condition returns the tests of the rule, without its actions. metered has the sets whose elements hold a limit, which
+// a copy lacks. ok is false if the rule is only for IPv6.
+func (w Written) Condition(metered map[string]bool) (c Condition, ok bool) {
+	var statement Rule // the expressions since the last test or action
+	portable, loadedFamily := true, false
 	for name, data := range w.body.expressions() {
 		value := findAttr(data, unix.NFTA_CMP_DATA, unix.NFTA_DATA_VALUE)
-		forIPv6 := name == "cmp" && loadedFamily && !isNegated(name, data) && !bytes.Equal(value, ipv4Family)
+		if name == "cmp" && loadedFamily && isNegated(name, data) == bytes.Equal(value, ipv4Family) {
+			return Condition{}, false
+		}
 		loadedFamily = parseOperand(name, data) == operandFamily
+
+		// A range is two comparisons of one value, so the second shares the fate of the first.
+		if statement == nil && name != "cmp" {
+			portable = true
+		}
+		isMetered := name == "lookup" && metered[parseString(findAttr(data, unix.NFTA_LOOKUP_SET))]
+		portable = portable && !isMetered && w.isPortableTest(name, data)
+		statement = Join(statement, expression(name, data))
 
 		switch {
 		case isAction(name, data):
-		case forIPv6 || !isPortableTest(name, data):
-			return nil, false
-		case name == "lookup":
-			set := rename(parseString(findAttr(data, unix.NFTA_LOOKUP_SET)))
+		case loadsValue(name, data):
+			continue
+		case portable:
+			c.tests = Join(c.tests, statement)
+		default:
+			c.Wider = true
+		}
+		statement = nil
+	}
+	return c, true
+}
+
+// Rule returns the tests. rename gives the name of the copy of each set, or "" to omit the test of a verdict map.
+func (c Condition) Rule(rename func(set string) string) (r Rule) {
+	for name, data := range c.tests.expressions() {
+		if name != "lookup" {
+			r = Join(r, expression(name, data))
+		} else if set := rename(parseString(findAttr(data, unix.NFTA_LOOKUP_SET))); set != "" {
 			r = Join(r, expression(name, stringAttr(unix.NFTA_LOOKUP_SET, set),
 				keepAttrs(data, unix.NFTA_LOOKUP_SREG, unix.NFTA_LOOKUP_DREG, unix.NFTA_LOOKUP_FLAGS)))
-		default:
-			r = Join(r, expression(name, data))
 		}
 	}
-	return r, true
+	return r
 }
 
 var ipv4Family = []byte{unix.NFPROTO_IPV4}
+
+// loadsValue reports whether an expression that is no action only computes a value for a later one.
+func loadsValue(name string, data []byte) bool {
+	switch name {
+	case "lookup":
+		return parseUint32(findAttr(data, unix.NFTA_LOOKUP_DREG)) != unix.NFT_REG_VERDICT
+	case "payload":
+		return findAttr(data, unix.NFTA_PAYLOAD_SREG) == nil
+	case "exthdr":
+		return findAttr(data, unix.NFTA_EXTHDR_DREG) != nil
+	}
+	return slices.Contains([]string{"meta", "ct", "bitwise", "byteorder", "fib", "rt", "socket", "osf", "numgen",
+		"hash", "xfrm", "tunnel", "inner"}, name)
+}
+
+// isMeter reports whether a dynset gives its elements an expression that may end the rule, such as a rate limit.
+func isMeter(data []byte) bool {
+	const several = 10 // NFTA_DYNSET_EXPRESSIONS
+	only := parseString(findAttr(data, unix.NFTA_DYNSET_EXPR, unix.NFTA_EXPR_NAME))
+	return findAttr(data, several) != nil || !slices.Contains([]string{"", "counter", "last"}, only)
+}
 
 // isAction reports whether an expression has no say in which packets its rule matches.
 func isAction(name string, data []byte) bool {
@@ -120,8 +178,8 @@ func isAction(name string, data []byte) bool {
 		return findAttr(data, unix.NFTA_CT_SREG) != nil
 	case "objref":
 		return parseUint32(findAttr(data, unix.NFTA_OBJREF_IMM_TYPE)) == counterObject
-	case "dynset": // one with an expression is a rate limit
-		return findAttr(data, unix.NFTA_DYNSET_EXPR) == nil
+	case "dynset":
+		return !isMeter(data)
 	case "match":
 		return parseString(findAttr(data, unix.NFTA_MATCH_NAME)) == "comment"
 	}
@@ -129,15 +187,32 @@ func isAction(name string, data []byte) bool {
 }
 
 // isPortableTest reports whether a test works in another table, and before the packet has been given to a socket.
-func isPortableTest(name string, data []byte) bool {
+func (w Written) isPortableTest(name string, data []byte) bool {
 	switch name {
 	case "payload":
 		return findAttr(data, unix.NFTA_PAYLOAD_SREG) == nil
+	case "meta":
+		ofSocket := []uint32{unix.NFT_META_SKUID, unix.NFT_META_SKGID, unix.NFT_META_CGROUP}
+		return !slices.Contains(ofSocket, parseUint32(findAttr(data, unix.NFTA_META_KEY)))
 	case "match":
-		return !slices.Contains([]string{"cgroup", "owner", "bpf"}, parseString(findAttr(data, unix.NFTA_MATCH_NAME)))
+		extension := parseString(findAttr(data, unix.NFTA_MATCH_NAME))
+		if w.legacy {
+			return hasNftSyntax(extension, findAttr(data, unix.NFTA_MATCH_INFO))
+		}
+		return !slices.Contains([]string{"cgroup", "owner", "bpf"}, extension)
 	}
-	return slices.Contains([]string{"meta", "ct", "cmp", "range", "bitwise", "byteorder", "lookup", "limit", "fib",
+	return slices.Contains([]string{"ct", "cmp", "range", "bitwise", "byteorder", "lookup", "limit", "fib",
 		"connlimit"}, name)
+}
+
+// hasNftSyntax reports whether nft lists a match of iptables in a form that it can load again. Any other match would
+// spoil a saved ruleset, unless that has it already because it is from iptables-nft.
+func hasNftSyntax(extension string, info []byte) bool {
+	if extension == "conntrack" {
+		return len(info) >= ctFlags+2 && binary.NativeEndian.Uint16(info[ctFlags:])&ctTestsStatus == 0
+	}
+	return slices.Contains([]string{"tcp", "udp", "multiport", "state", "iprange", "addrtype", "mark", "mac", "limit",
+		"pkttype"}, extension)
 }
 
 // keepAttrs returns the attributes of the given types.
@@ -148,106 +223,6 @@ func keepAttrs(attrs []byte, kinds ...int) (kept []byte) {
 		}
 	}
 	return kept
-}
-
-// SetCopy is a set of any type with its elements.
-type SetCopy struct {
-	// Members are in the order in which they must be added.
-	Members []Member
-
-	attrs []byte
-}
-
-// Member is an element of a SetCopy.
-type Member struct {
-	Action Action // in a verdict map; ActionNone continues with the next rule
-	Target string // the chain of ActionJump and ActionGoto
-
-	key        []byte
-	attrs      []byte // without the verdict
-	hasVerdict bool
-	endsRange  bool
-}
-
-// ReadSet returns a copy of a set, in which each element expires when the original does.
-func (c *Conn) ReadSet(t Table, name string) (s SetCopy, err error) {
-	const keptFlags = unix.NFT_SET_INTERVAL | unix.NFT_SET_MAP | unix.NFT_SET_TIMEOUT | 0x80 // NFT_SET_CONCAT
-	const descConcat = 2                                                                     // NFTA_SET_DESC_CONCAT
-
-	for m, err := range c.query(t.request(unix.NFT_MSG_GETSET, 0, stringAttr(unix.NFTA_SET_NAME, name))) {
-		if err != nil {
-			return s, err
-		}
-		s.attrs = slices.Concat(
-			uint32Attr(unix.NFTA_SET_FLAGS, parseUint32(findAttr(m.attrs, unix.NFTA_SET_FLAGS))&keptFlags),
-			keepAttrs(m.attrs, unix.NFTA_SET_KEY_TYPE, unix.NFTA_SET_KEY_LEN, unix.NFTA_SET_DATA_TYPE,
-				unix.NFTA_SET_DATA_LEN, unix.NFTA_SET_USERDATA),
-			nest(unix.NFTA_SET_DESC, keepAttrs(findAttr(m.attrs, unix.NFTA_SET_DESC), descConcat)))
-	}
-
-	request := t.request(unix.NFT_MSG_GETSETELEM, unix.NLM_F_DUMP, stringAttr(unix.NFTA_SET_ELEM_LIST_SET, name))
-	for m, err := range c.query(request) {
-		if err != nil {
-			return s, err
-		}
-		for _, element := range attributes(findAttr(m.attrs, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
-			s.Members = append(s.Members, parseMember(element))
-		}
-	}
-
-	// A range is two elements, and may begin at the key at which the previous one ends.
-	slices.SortFunc(s.Members, func(a, b Member) int {
-		if order := bytes.Compare(a.key, b.key); order != 0 || a.endsRange == b.endsRange {
-			return order
-		}
-		return map[bool]int{true: -1, false: 1}[a.endsRange]
-	})
-	return s, nil
-}
-
-func parseMember(attrs []byte) Member {
-	const keyEnd = 10 // NFTA_SET_ELEM_KEY_END
-	m := Member{
-		key:       bytes.Clone(findAttr(attrs, unix.NFTA_SET_ELEM_KEY, unix.NFTA_DATA_VALUE)),
-		attrs:     keepAttrs(attrs, unix.NFTA_SET_ELEM_KEY, unix.NFTA_SET_ELEM_FLAGS, keyEnd),
-		endsRange: parseUint32(findAttr(attrs, unix.NFTA_SET_ELEM_FLAGS))&unix.NFT_SET_ELEM_INTERVAL_END != 0,
-	}
-
-	if left := findAttr(attrs, unix.NFTA_SET_ELEM_EXPIRATION); len(left) == 8 && !m.endsRange {
-		timeout := max(1, binary.BigEndian.Uint64(left)) // 0 would never expire
-		m.attrs = append(m.attrs, attr(unix.NFTA_SET_ELEM_TIMEOUT, binary.BigEndian.AppendUint64(nil, timeout))...)
-	}
-
-	if verdict := findAttr(attrs, unix.NFTA_SET_ELEM_DATA, unix.NFTA_DATA_VERDICT); verdict != nil {
-		m.hasVerdict = true
-		m.Action, m.Target = parseVerdict(verdict)
-	} else {
-		m.attrs = append(m.attrs, keepAttrs(attrs, unix.NFTA_SET_ELEM_DATA)...)
-	}
-	return m
-}
-
-// AddCopy creates a set with the type and the elements of s.
-func (t Table) AddCopy(name string, s SetCopy) []Change {
-	changes := []Change{t.request(unix.NFT_MSG_NEWSET, unix.NLM_F_CREATE, stringAttr(unix.NFTA_SET_NAME, name),
-		uint32Attr(unix.NFTA_SET_ID, 1), s.attrs)}
-
-	var list []byte
-	for i, m := range s.Members {
-		var verdict []byte
-		if m.hasVerdict {
-			verdict = nest(unix.NFTA_SET_ELEM_DATA, verdictAttr(m.Action, m.Target))
-		}
-		list = append(list, nest(unix.NFTA_LIST_ELEM, m.attrs, verdict)...)
-
-		isLast := i == len(s.Members)-1
-		if isLast || (len(list) > maxElementBytes && !s.Members[i+1].endsRange) {
-			changes = append(changes, t.request(unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE,
-				stringAttr(unix.NFTA_SET_ELEM_LIST_SET, name), nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, list)))
-			list = nil
-		}
-	}
-	return changes
 }
 
 // Do returns the verdict of an action. ActionRefuse drops the packet, and ActionNone continues with the next rule.

@@ -108,7 +108,9 @@ func parseLegacy(entries []byte, chains map[int]string) (rules []Written) {
 		e := legacyEntry(entries[at:])
 		if tests, ok := e.tests(); ok {
 			body := Join(tests, e.action(chains))
-			rules = append(rules, parseRule(slices.Concat(stringAttr(unix.NFTA_RULE_CHAIN, chain), body.attrs())))
+			w := parseRule(slices.Concat(stringAttr(unix.NFTA_RULE_CHAIN, chain), body.attrs()))
+			w.legacy = true
+			rules = append(rules, w)
 		}
 	}
 	return rules

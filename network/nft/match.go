@@ -34,6 +34,9 @@ const (
 	DialectIptables                // of iptables
 )
 
+// NotIPv4 matches the other packets of a table for IPv4 and IPv6.
+var NotIPv4 = Join(meta(unix.NFT_META_NFPROTO), compare(unix.NFT_CMP_NEQ, ipv4Family))
+
 // Rule returns the expressions of the match.
 func (m Match) Rule(d Dialect) (r Rule) {
 	if d == DialectInet {
@@ -117,6 +120,7 @@ const (
 	ctTestsState     = 1 << 0
 	ctTestsSource    = 1 << 2
 	ctTestsAsked     = 1 << 3
+	ctTestsStatus    = 1 << 6
 	ctTestsAskedPort = 1 << 9
 	ctTestsDirection = 1 << 12
 	ctStateDNAT      = 1 << 7

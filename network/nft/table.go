@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"iter"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -14,6 +15,9 @@ type Change []byte
 
 // Equal reports whether two changes are the same request. Commit numbers them, which does not count.
 func (c Change) Equal(o Change) bool { return bytes.Equal(c[:8], o[:8]) && bytes.Equal(c[12:], o[12:]) }
+
+// Together returns a change that Commit does not split into several transactions.
+func Together(changes ...Change) Change { return slices.Concat(changes...) }
 
 // Table holds chains and sets.
 type Table struct {

@@ -23,10 +23,13 @@ type Written struct {
 
 	VerdictMap string // the map that decides the action
 	AddsTo     string // the set to which the rule adds elements
+	Meters     bool   // it gives those elements a limit
+	Queues     bool   // it leaves the verdict to a process
 	Remembers  bool   // it records packets for the match "recent" of iptables
 
 	handle []byte
 	body   Rule
+	legacy bool // it is from iptables-legacy
 }
 
 // Action is the effect of a rule on the evaluation of its chain.
@@ -120,6 +123,7 @@ func (p *ruleParser) expression(name string, data []byte) {
 		}
 	case "dynset":
 		p.loaded, p.AddsTo = operandOther, parseString(findAttr(data, unix.NFTA_DYNSET_SET_NAME))
+		p.Meters = isMeter(data)
 		p.narrow(ScopeSpecific)
 	case "limit":
 		p.narrow(ScopeGeneral)
@@ -131,7 +135,7 @@ func (p *ruleParser) expression(name string, data []byte) {
 	case "reject":
 		p.Action, p.rejects = ActionRefuse, true
 	case "queue":
-		p.Action = ActionOther
+		p.Action, p.Queues = ActionOther, true
 	case "match":
 		p.iptablesMatch(parseString(findAttr(data, unix.NFTA_MATCH_NAME)), findAttr(data, unix.NFTA_MATCH_INFO))
 	case "target":
@@ -252,7 +256,7 @@ func (p *ruleParser) iptablesTarget(name string) {
 		p.Action, p.rejects = ActionRefuse, name == "REJECT"
 	case "LOG", "NFLOG":
 	default:
-		p.Action = ActionOther
+		p.Action, p.Queues = ActionOther, name == "NFQUEUE"
 	}
 }
 
