@@ -90,8 +90,7 @@ func unprovenPortProblem(nodes []*state.Node) state.Problem {
 		}
 	}
 
-	port := fmt.Sprintf("UDP port %d", state.EncryptedOverlayPort)
-	why := "Encryption starts once " + port + " is open between all nodes."
+	why := fmt.Sprintf("Open UDP port %d between all nodes, and encryption starts.", state.EncryptedOverlayPort)
 	if len(closed) > 0 {
 		why += " Probes get no reply " + strings.Join(closed[:min(len(closed), maxNamed)], "; ") + "."
 	}
@@ -103,8 +102,7 @@ func unprovenPortProblem(nodes []*state.Node) state.Problem {
 		Kind: state.ProblemEncryption, Subject: podNetworkSubject(),
 		What: "traffic between nodes is still unencrypted", Why: why,
 		Suggestions: []state.Suggested{
-			{Text: "Open " + port + " between all nodes"},
-			{Text: "Or disable encryption for the whole cluster", Command: setNetworkCommand + " --encryption off"},
+			{Text: "To keep plaintext, disable encryption", Command: setNetworkCommand + " --encryption off"},
 		},
 	}
 }

@@ -13,7 +13,8 @@ import (
 func TestClosedWireGuardPortIsAProblem(t *testing.T) {
 	c := st.New(t, func(c *st.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
-		a.Number, a.MTU, b.Number, b.MTU = 1, 1500, 2, 1500
+		a.Number, a.MTU = 1, 1500
+		b.Number, b.MTU = 2, 1500
 		a.Attributes = map[string]string{portcheck.AttrUnreached: "b"}
 	})
 	o := newOverview(Input{Snap: c.Snapshot()})

@@ -40,7 +40,8 @@ func TestPortCheck(t *testing.T) {
 	}
 
 	// Like a stateful firewall, it lets in what looks like a response to the machine's own packets to the port.
-	block := fmt.Sprintf("nft 'add table ip provider; add chain ip provider in { type filter hook input priority 0; }; "+
+	block := fmt.Sprintf("nft 'add table ip provider; "+
+		"add chain ip provider in { type filter hook input priority 0; }; "+
 		"add rule ip provider in udp sport != %d udp dport %[1]d drop'", wireguardPort)
 	all[2].shell(t, block)
 	expect("closed", "m3", "m3", "m1, m2")

@@ -32,7 +32,7 @@ func Unproven(snap *state.Snapshot) []*state.Node {
 
 	var unproven []*state.Node
 	for _, nodes := range sites {
-		usesPlaintext := len(nodes) > 1 && slices.ContainsFunc(nodes, func(n *state.Node) bool { return n.NetKey == "" })
+		usesPlaintext := len(nodes) > 1 && slices.ContainsFunc(nodes, lacksKey)
 		if usesPlaintext {
 			unproven = append(unproven, slices.DeleteFunc(nodes, isOpen)...)
 		}
@@ -42,3 +42,5 @@ func Unproven(snap *state.Snapshot) []*state.Node {
 }
 
 func isOpen(n *state.Node) bool { return n.Attributes[AttrOpen] != "" }
+
+func lacksKey(n *state.Node) bool { return n.NetKey == "" }
