@@ -3,8 +3,10 @@ package apiserver
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/apply/git/stacksource"
 	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/auth/hostaccess"
@@ -105,18 +107,10 @@ func (c *call) checkTaskAccess(snap *state.Snapshot) error {
 	if own.Job == nil || own.Group == nil {
 		return c.needsHostAccess(a.Namespace, "the job version of the allocation is no longer stored")
 	}
-	if uses := c.groupUses(snap, own.Job, own.Group); len(uses) > 0 {
+	if uses := hostaccess.GroupUses(snap, c.grant.Rights, own.Job, own.Group); len(uses) > 0 {
 		return c.needsHostAccess(a.Namespace, describeUses("job "+a.JobID, uses))
 	}
 	return nil
-}
-
-// groupUses lists what makes one group of a job privileged.
-func (c *call) groupUses(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) []string {
-	part := *job
-	part.TaskGroups = []state.TaskGroup{*g}
-	return slices.Concat(hostaccess.Uses(snap, c.grant.Rights, &part),
-		hostaccess.UndefinedVolumes(snap, c.grant.Rights, &part))
 }
 
 // checkVariableReaders returns an error if the caller may not change a variable, because a privileged job reads it. A
@@ -127,20 +121,40 @@ func (c *call) checkVariableReaders(namespace, path string) error {
 	}
 
 	snap := c.s.b.State.Snapshot()
-	if fillsPrivilegedSource(snap, namespace, path) && !c.grant.Allows(api.CapHostAccess, namespace) {
-		err := c.needsHostAccess(namespace, "a Git source with host access reads variable "+path)
-		c.audit(c.r.URL.Path, err)
+	if err := c.checkSourceInputs(snap, namespace, path); err != nil {
 		return err
 	}
 	return c.refuseInput(hostaccess.VariableReader(snap, c.grant.Rights, namespace, path), "reads variable "+path)
 }
 
-// fillsPrivilegedSource reports whether a variable has the values for the files of a Git source with host access.
-func fillsPrivilegedSource(snap *state.Snapshot, namespace, path string) bool {
+// checkSourceInputs returns an error if the caller may not write a variable, because a Git source with host access
+// reads it. Its jobs need not be privileged yet: a value can make them so.
+func (c *call) checkSourceInputs(snap *state.Snapshot, namespace, path string) error {
+	if c.grant.workload != nil || c.grant.Allows(api.CapHostAccess, namespace) {
+		return nil
+	}
+
 	for src := range snap.StackSources(namespace) {
-		if path == stacksource.EnvPath(src.Name) {
-			rights := auth.SourceRights(snap, src.Settings.Policy)
-			return rights != nil && rights.Somewhere(api.CapHostAccess)
+		rights := auth.SourceRights(snap, src.Settings.Policy)
+		if rights != nil && rights.Somewhere(api.CapHostAccess) && fillsSource(snap, src, path) {
+			err := c.needsHostAccess(namespace, "a Git source with host access reads variable "+path)
+			c.audit(c.r.URL.Path, err)
+			return err
+		}
+	}
+	return nil
+}
+
+// fillsSource reports whether a variable has values for the files of a Git source.
+func fillsSource(snap *state.Snapshot, src *state.StackSource, path string) bool {
+	// A project that was applied by hand joins the stack of its name only with the source's first run.
+	if path == stacksource.EnvPath(src.Name) || strings.HasPrefix(path, deploy.EnvFilePrefix(src.Name)) {
+		return true
+	}
+
+	for job := range snap.JobsOfStack(src.Namespace, src.Name) {
+		if hostaccess.KeepsInputs(snap, job, path) {
+			return true
 		}
 	}
 	return false

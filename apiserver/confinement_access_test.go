@@ -130,6 +130,16 @@ func TestGitSourceGetsHostAccessFromASecondPolicy(t *testing.T) {
 		wantCode(t, follow("developer,host-access@other"), api.CodeInvalid)
 		h.check(follow("developer,host-access"))
 		wantAllowed(t, "the values of a privileged source", writeValues(), false)
+
+		job := inContainer(testJob("web", 1))
+		job.Stack = "site"
+		h.must(state.RegisterJob{Job: job})
+		for id, want := range map[string]bool{"site": false, "web": false, "other": true} {
+			c, path := h.callWith("variable.put", h.policies("developer")...), newValuePath(id)
+			wantAllowed(t, "writing "+path, c.checkAccessTo("default", path, state.VariableWrite), want)
+			wantAllowed(t, "deleting "+path, c.checkAccessTo("default", path, state.VariableDestroy), want)
+			wantAllowed(t, "applying "+path, c.checkEnvFileAccess(h.current(), "default", id, path), want)
+		}
 	})
 }
 

@@ -82,7 +82,7 @@ func (c *call) checkCopyAccess(snap *state.Snapshot, job *state.Job, g *state.Ta
 		return nil
 	}
 
-	uses := c.groupUses(snap, job, g)
+	uses := hostaccess.GroupUses(snap, c.grant.Rights, job, g)
 	if len(uses) == 0 && dormant {
 		uses = hostaccess.Uses(snap, c.grant.Rights, job)
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageimport"
@@ -63,26 +64,66 @@ func (c *call) ownsShare(snap *state.Snapshot, namespace string) bool {
 	return exists || c.grant.Allows(api.CapSubmitJob, namespace)
 }
 
+// shareOf returns the owner of the share that an image belongs to, or "". One that was imported with api.CapImageWrite
+// belongs to a share if all its names are below it, and no other namespace has been given the image.
+func shareOf(img *state.Image) string {
+	if owner := imageimport.OwnerOf(img); owner != "" {
+		return owner
+	}
+
+	var slugs []string
+	for _, name := range img.Names {
+		slugs = append(slugs, imageimport.Slug(imageimport.NamespaceOf(name)))
+	}
+	for _, namespace := range img.Namespaces {
+		slugs = append(slugs, imageimport.Slug(namespace))
+	}
+
+	if len(slices.Compact(slugs)) != 1 {
+		return ""
+	}
+	return slugs[0]
+}
+
 // imageFilter returns a function that reports whether an authorized caller has a capability for an image.
 func (c *call) imageFilter(snap *state.Snapshot, need api.Capability) func(*state.Image) bool {
-	limited, owns := c.mayHaveShare() && !c.grant.Allows(need, ""), map[string]bool{}
-	return func(img *state.Image) bool {
-		if !limited {
-			return true
-		}
+	if !c.mayHaveShare() || c.grant.Allows(need, "") {
+		return func(*state.Image) bool { return true }
+	}
+	return c.shareFilter(snap, need)
+}
 
-		owner := imageimport.OwnerOf(img)
+// shareFilter returns a function that reports whether the caller's shares give it a capability for an image.
+func (c *call) shareFilter(snap *state.Snapshot, need api.Capability) func(*state.Image) bool {
+	owns := map[string]bool{}
+	privilegedUsers := sync.OnceValue(func() map[string]*state.Job {
+		isOrdinary := func(j *state.Job) bool { return !c.isOutOfReach(snap, j) }
+		return images.Users(snap, slices.DeleteFunc(images.StoredVersions(snap), isOrdinary))
+	})
+
+	return func(img *state.Image) bool {
+		owner := shareOf(img)
 		if _, known := owns[owner]; !known {
 			owns[owner] = c.ownsShare(snap, owner)
 		}
-		return owns[owner]
+
+		// What the namespace has imported itself counts against its limit, so it can always free that space.
+		if !owns[owner] || need == api.CapImageRead || imageimport.OwnerOf(img) != "" {
+			return owns[owner]
+		}
+		return privilegedUsers()[img.Digest] == nil
 	}
+}
+
+// isOutOfReach reports whether a job version is privileged, and the caller lacks host access in its namespace.
+func (c *call) isOutOfReach(snap *state.Snapshot, j *state.Job) bool {
+	return !c.grant.Allows(api.CapHostAccess, j.Namespace) && len(hostaccess.Uses(snap, c.grant.Rights, j)) > 0
 }
 
 // mayRemoveImage reports whether the route image.remove would accept the caller for an image.
 func (c *call) mayRemoveImage(snap *state.Snapshot, img *state.Image) bool {
 	hasShares := c.s.b.Limits.MaxNamespaceImages > 0 && !c.grant.DeniesImages()
-	return c.grant.Allows(api.CapImageWrite, "") || (hasShares && c.ownsShare(snap, imageimport.OwnerOf(img)))
+	return c.grant.Allows(api.CapImageWrite, "") || (hasShares && c.shareFilter(snap, api.CapImageWrite)(img))
 }
 
 // checkShareAccess is checkAccess for a caller who is limited to shares.
@@ -113,42 +154,11 @@ func (c *call) checkShareName(snap *state.Snapshot, name string) error {
 				"namespace that you may deploy to", api.CapImageWrite, imageimport.Domain)
 	}
 
-	if err := checkNameOwner(snap, name, imageimport.Slug(imageimport.NamespaceOf(name))); err != nil {
-		return err
-	}
-
 	// The image would run with the privileges of such a job, at the latest when the job is submitted again.
-	exceedsCaller := func(j *state.Job) bool {
-		return !c.grant.Allows(api.CapHostAccess, j.Namespace) && len(hostaccess.Uses(snap, c.grant.Rights, j)) > 0
-	}
+	exceedsCaller := func(j *state.Job) bool { return c.isOutOfReach(snap, j) }
 	if slices.ContainsFunc(images.VersionsNaming(snap, name), exceedsCaller) {
 		return api.NewError(api.CodeForbidden, "choose another name",
 			"permission denied: a privileged job refers to %s, so importing it requires %s", name, api.CapImageWrite)
-	}
-	return nil
-}
-
-// checkNameOwner returns an error if an import into a share would take a name from an image outside of it.
-func checkNameOwner(snap *state.Snapshot, name, owner string) error {
-	ref, _ := state.ParseImage(name) // the zero value matches nothing
-	if img := snap.FindImage(ref); img != nil && imageimport.OwnerOf(img) != owner {
-		return api.NewError(api.CodeForbidden, "choose another name or tag",
-			"permission denied: %s was imported with %s, which replacing it requires too", name, api.CapImageWrite)
-	}
-	return nil
-}
-
-// checkSharedNames repeats checkNameOwner for a finished import, because a name may have been taken during the upload.
-func checkSharedNames(snap *state.Snapshot, req *api.ImageAnnounceRequest) error {
-	owner := imageimport.OwnerOf(req.Image)
-	if owner == "" || req.Restored {
-		return nil
-	}
-
-	for _, name := range req.Image.Names {
-		if err := checkNameOwner(snap, name, owner); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -26,11 +27,27 @@ func projectJob(password string) *state.Job {
 }
 
 func TestNoRouteShowsPasswordsToReaders(t *testing.T) {
+	t.Run("compose", func(t *testing.T) { testReadersSeeNoPasswords(t, projectJob, "") })
+	t.Run("deploy", func(t *testing.T) { testReadersSeeNoPasswords(t, deployedJob, "// Written by `drover deploy`,") })
+}
+
+// deployedJob is like projectJob for a job with the shape that `drover deploy` writes.
+func deployedJob(password string) *state.Job {
+	j := projectJob(password)
+	g := &j.TaskGroups[0]
+	delete(g.Tasks[0].Config, "docker_defaults")
+	g.Name, g.Tasks[0].Name = j.ID, j.ID
+	g.RestartPolicy.Attempts, g.RestartPolicy.Mode = 3, state.RestartModeDelay
+	g.RestartPolicy.Delay, g.RestartPolicy.Interval = 2*time.Second, time.Minute
+	return j
+}
+
+func testReadersSeeNoPasswords(t *testing.T, newJob func(password string) *state.Job, comment string) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.token("monitor")
-		h.must(state.RegisterJob{Job: projectJob("hunter1"),
-			Submission: &state.Submission{Source: "hunter1", Format: state.FormatHCL}})
-		a := h.placeJob(projectJob("hunter2"), "c1")
+		h.must(state.RegisterJob{Job: newJob("hunter1"),
+			Submission: &state.Submission{Source: comment + "\nhunter1", Format: state.FormatHCL}})
+		a := h.placeJob(newJob("hunter2"), "c1")
 
 		paths := []string{
 			"/v1/event/stream?follow=false", "/v1/service/shop?all", "/v1/job/shop/submission?version=0",

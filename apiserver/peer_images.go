@@ -114,9 +114,6 @@ func protoAnnounceImage(c *call, req *api.ImageAnnounceRequest) (*api.WriteRespo
 	}
 
 	snap := c.s.b.State.Snapshot()
-	if err := checkSharedNames(snap, req); err != nil {
-		return nil, err
-	}
 	if snap.Image(req.Image.Digest) != nil && !req.Restored {
 		c.s.importTimes.record(snap, req.Image.Digest, c.clusterNow(snap))
 	}

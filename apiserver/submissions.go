@@ -39,7 +39,7 @@ func readSubmission(c *call, snap *state.Snapshot) (*api.JobSubmission, error) {
 	}
 	if r := c.reader(snap); r.Hides(j) || r.Hides(snap.JobVersion(j.Namespace, j.ID, version)) {
 		return nil, api.NewError(api.CodeForbidden, "read the job without its values: "+jobCommand("inspect", j),
-			"permission denied: the file of job %s is from a Compose project, so reading it requires %s", j.ID,
+			"permission denied: the file of job %s can contain passwords, so reading it requires %s", j.ID,
 			api.CapReadPasswords)
 	}
 

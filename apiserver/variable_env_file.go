@@ -56,6 +56,10 @@ func storeEnvFile(c *call, req *api.Variable) (*api.VariableMetadata, error) {
 
 // checkEnvFileAccess returns an error unless the caller may write the path, or may replace the job and is not denied.
 func (c *call) checkEnvFileAccess(snap *state.Snapshot, namespace, jobID, path string) error {
+	if err := c.checkSourceInputs(snap, namespace, path); err != nil {
+		return err
+	}
+
 	switch {
 	case c.grant.Variable(namespace, path, state.VariableWrite):
 		return state.CheckVariablePath(path)

@@ -3,7 +3,6 @@ package agenttest
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 	"time"
@@ -87,9 +86,6 @@ func TestPipelineCannotTakeOtherNames(t *testing.T) {
 		privileged.Namespace = "shop"
 		c.runAsRoot(privileged, 0)
 
-		if _, err := importAs(t, c.root, "drover.local/shop/lib", ""); err != nil {
-			t.Fatal(err)
-		}
 		time.Sleep(time.Second)
 
 		shop := []state.NamespaceRule{{Name: "shop", Access: state.AccessWrite}}
@@ -97,7 +93,7 @@ func TestPipelineCannotTakeOtherNames(t *testing.T) {
 		for name, token := range map[string]string{
 			"": token, "nginx": token, "drover.local/bank/app": token, "drover.local/new/app": token,
 			"drover.local/shop/../bank/app": token, "drover.local/a_b/app": token, "drover.local/shop/admin:1": token,
-			"drover.local/shop/app": denied, "drover.local/shop/lib:latest": token,
+			"drover.local/shop/app": denied,
 		} {
 			cl := c.userOf(c.victim, token)
 			_, askErr := cl.StoredImageLayers(t.Context(), api.ImageImportRequest{Name: name}, nil)
@@ -105,28 +101,6 @@ func TestPipelineCannotTakeOtherNames(t *testing.T) {
 			if !errors.Is(askErr, api.ErrForbidden) || !errors.Is(err, api.ErrForbidden) {
 				t.Errorf("%q: got %v and %v, want %v", name, askErr, err, api.ErrForbidden)
 			}
-		}
-	})
-}
-
-func TestPipelineCannotTakeNameImportedDuringItsUpload(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workerCluster) {
-		const name = "drover.local/shop/lib:1"
-		ci, done := c.userOf(c.leader, c.pipeline()), make(chan error)
-		r, w := io.Pipe()
-		go func() {
-			_, err := ci.ImportImage(t.Context(), api.ImageImportRequest{Name: name}, r, -1)
-			done <- err
-		}()
-
-		_, _ = io.WriteString(w, "content") // the import reports errors
-		time.Sleep(time.Second)
-		_, err := importAs(t, c.root, name, "")
-		if err := errors.Join(err, w.Close()); err != nil {
-			t.Error(err)
-		}
-		if err := <-done; !errors.Is(err, api.ErrForbidden) {
-			t.Errorf("got %v, want %v", err, api.ErrForbidden)
 		}
 	})
 }

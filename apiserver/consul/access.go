@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -80,13 +81,26 @@ func seesPolicy(j *state.Job, limit *api.CatalogLimit) bool {
 	return limit == nil || (j.CreateIndex <= limit.CreatedUpTo && !slices.Contains(limit.Except, j.Namespace))
 }
 
+// maskedForTask returns the namespaces that a client sees only because its job is older than the catalog's limit.
+func (s *Server) maskedForTask(snap *snapshot, c client) []string {
+	job, limit := s.cfg.JobAt(c.addr), snap.source.Limit
+	if c.proxied || job == nil || limit == nil {
+		return nil
+	}
+
+	if isStored := limit.CreatedUpTo == math.MaxUint64; isStored || !seesPolicy(job, limit) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(snap.source.Namespaces), func(n string) bool { return n == job.Namespace })
+}
+
 // authorize returns what a client sees of the current catalog.
 func (s *Server) authorize(ctx context.Context, c client) (*view, *httpError) {
 	snap, err := s.snapshot(ctx)
 	if err != nil {
 		return nil, errorf(http.StatusServiceUnavailable, "%v", err)
 	}
-	v := &view{snapshot: snap, self: &s.cfg.Self, namespaces: s.sourceAccess(snap, c)}
+	v := &view{snapshot: snap, self: &s.cfg.Self, namespaces: s.sourceAccess(snap, c), masked: s.maskedForTask(snap, c)}
 	if s.cfg.ServiceTable != nil && s.onThisNode(c) { // other clients have other routes
 		v.addresses = s.addresses.current(s.cfg.ServiceTable)
 		v.offset = v.addresses.changes
@@ -101,8 +115,7 @@ func (s *Server) authorize(ctx context.Context, c client) (*view, *httpError) {
 		case err != nil && (!trusted || !offline): // without servers, a leftover token must not lock the client out
 			return nil, errorf(http.StatusServiceUnavailable, "no server can check the token; try again")
 		case len(g.namespaces) > 0:
-			v.masked = slices.DeleteFunc(slices.Clone(g.masked), v.seesNamespace) // unless its address shows them
-			v.namespaces = append(v.namespaces, g.namespaces)
+			v.add(g.namespaces, g.masked)
 		}
 		v.offset += g.changes
 	}

@@ -2,6 +2,7 @@ package consul
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"strings"
 	"testing"
@@ -53,6 +54,42 @@ func TestReadersTokenShowsNoPasswords(t *testing.T) {
 			if strings.Contains(body, "hunter2") != want || !strings.Contains(body, "traefik.enable=true") {
 				t.Errorf("%s from %s: got %.500s", path, from, body)
 			}
+		}
+	}
+}
+
+func TestEarlierJobSeesNoPasswordsOfOthers(t *testing.T) {
+	grants := map[string]*api.CatalogGrant{
+		"viewer":    {Namespaces: []string{"default", "shop"}, Masked: []string{"default", "shop"}},
+		"own":       {Namespaces: []string{"shop"}},
+		"developer": {Namespaces: []string{"default"}},
+	}
+	for _, c := range []struct {
+		name, namespace, token string
+		createdUpTo            uint64
+		want                   bool
+	}{
+		{"another namespace", "default", "", 7, false},
+		{"a viewer's token", "default", "viewer", 7, false},
+		{"a token for its own namespace", "default", "own", 7, false},
+		{"a token that reads passwords", "default", "developer", 7, true},
+		{"a stored policy", "default", "", math.MaxUint64, true},
+		{"its own namespace", "shop", "viewer", 7, true},
+	} {
+		s := testServer(t)
+		s.tokens.resolve = func(_ context.Context, name string) (*api.CatalogGrant, error) { return grants[name], nil }
+
+		in := instance("a", "id1", "10.0.0.1", 80, "caddy.basicauth.ann=hunter2")
+		in.Compose = true
+		admin := api.CatalogService{Hash: 50, Namespace: c.namespace, Name: "admin"}
+		admin.Instances = []api.CatalogInstance{in}
+		u := &api.CatalogUpdate{Namespaces: []string{"default"}, Services: []api.CatalogService{admin},
+			Limit: &api.CatalogLimit{CreatedUpTo: c.createdUpTo}}
+		s.current.Store(s.current.Load().with(u, &s.cfg))
+
+		body := send(s, http.MethodGet, pod, "catalog/service/admin", "X-Consul-Token", c.token).Body.String()
+		if strings.Contains(body, "hunter2") != c.want || !strings.Contains(body, "id1") {
+			t.Errorf("%s: got %.500s", c.name, body)
 		}
 	}
 }

@@ -37,6 +37,18 @@ func (v *view) seesNamespace(namespace string) bool {
 	})
 }
 
+// add extends the view by a token's namespaces. Passwords stay hidden where neither it nor the view shows them.
+func (v *view) add(namespaces, masked []string) {
+	isShown := func(namespace string) bool {
+		byView := v.seesNamespace(namespace) && !slices.Contains(v.masked, namespace)
+		byToken := slices.Contains(namespaces, namespace) && !slices.Contains(masked, namespace)
+		return byView || byToken
+	}
+
+	v.masked = slices.DeleteFunc(slices.Concat(v.masked, masked), isShown)
+	v.namespaces = append(v.namespaces, namespaces)
+}
+
 // shown returns a visible service without the values that the client must not see.
 func (v *view) shown(s *service) *service {
 	if !slices.Contains(v.masked, s.Namespace) {

@@ -1,5 +1,5 @@
-// Package conceal removes what may be a password from the jobs of Compose projects, for readers without
-// api.CapReadPasswords.
+// Package conceal removes what may be a password from the jobs of Compose projects and of `drover deploy`, for
+// readers without api.CapReadPasswords.
 //
 // A Compose file has passwords in its environment, commands, health checks, labels and inline files, under any name.
 // So the package guesses no names. It replaces each free-form value by api.Hidden, and keeps the structure: the names

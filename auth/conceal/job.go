@@ -21,8 +21,8 @@ var (
 	secretTemplate = regexp.MustCompile(`^(?:\{\{ (?:nomadVar|droverSecretEnv\w*) [\w "/.|-]+}}\s*)+$`)
 )
 
-// InProject reports whether a stored job, which may be nil, was applied or converted from a Compose project.
-func InProject(snap *state.Snapshot, j *state.Job) bool {
+// Covers reports whether a stored job, which may be nil, is from a Compose project or from `drover deploy`.
+func Covers(snap *state.Snapshot, j *state.Job) bool {
 	if j == nil {
 		return false
 	}
@@ -33,8 +33,8 @@ func InProject(snap *state.Snapshot, j *state.Job) bool {
 		return true
 	}
 
-	origin := snap.Release(j).Origin // for conversions that predate that option
-	return origin == state.FromCompose || origin == state.FromConverted
+	origin := snap.Release(j).Origin // a conversion can predate that option
+	return origin == state.FromCompose || origin == state.FromConverted || origin == state.FromDeploy
 }
 
 // Job returns a job without its free-form values.

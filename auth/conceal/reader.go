@@ -18,14 +18,14 @@ type Reader struct {
 
 // Hides reports whether the reader must not see the values of a job, which may be nil.
 func (r Reader) Hides(j *state.Job) bool {
-	return j != nil && !r.Allowed(j.Namespace) && InProject(r.Snapshot, j)
+	return j != nil && !r.Allowed(j.Namespace) && Covers(r.Snapshot, j)
 }
 
 // hidesAny is Hides for jobs by their IDs. An event can outlive its job, so a missing one counts.
 func (r Reader) hidesAny(namespace string, ids ...string) bool {
 	return !r.Allowed(namespace) && slices.ContainsFunc(ids, func(id string) bool {
 		j := r.Snapshot.Job(namespace, id)
-		return j == nil || InProject(r.Snapshot, j)
+		return j == nil || Covers(r.Snapshot, j)
 	})
 }
 

@@ -2,8 +2,10 @@ package hostaccess
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/deploy"
 	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/state"
 )
@@ -16,8 +18,8 @@ func isOutOfReach(snap *state.Snapshot, caller *auth.Rights, version *state.Job)
 	return !caller.Allows(api.CapHostAccess, version.Namespace) && len(Uses(snap, caller, version)) > 0
 }
 
-// VariableReader returns a privileged job that may read a variable, or nil. It skips the namespaces in which the caller
-// has host access. The variable need not exist.
+// VariableReader returns a privileged job that may read a variable or keeps its inputs in it, or nil. It skips the
+// namespaces in which the caller has host access. The variable need not exist.
 func VariableReader(snap *state.Snapshot, caller *auth.Rights, namespace, path string) *state.Job {
 	namespaces := []string{namespace}
 	for p := range snap.ACLPolicies() { // only an attached policy lets a task read another namespace
@@ -31,14 +33,24 @@ func VariableReader(snap *state.Snapshot, caller *auth.Rights, namespace, path s
 			continue
 		}
 		for job := range snap.JobsByPrefix(name, "") {
+			isKept := name == namespace && KeepsInputs(snap, job, path)
 			for _, v := range runnableVersions(snap, job) {
-				if namesVariable(snap, v, namespace, path) && isOutOfReach(snap, caller, v) {
+				isInput := isKept || namesVariable(snap, v, namespace, path)
+				if isInput && isOutOfReach(snap, caller, v) {
 					return v
 				}
 			}
 		}
 	}
 	return nil
+}
+
+// KeepsInputs reports whether a variable of a job's namespace holds values that a later apply or a revert may put into
+// the job. No template has to name it.
+func KeepsInputs(snap *state.Snapshot, job *state.Job, path string) bool {
+	records := func(v *state.Job) bool { return slices.Contains(snap.Release(v).ValuePaths(), path) }
+	return strings.HasPrefix(path, deploy.EnvFilePrefix(job.ID)) ||
+		slices.ContainsFunc(snap.JobVersions(job.Namespace, job.ID), records)
 }
 
 // namesVariable reports whether the templates of a job refer to a variable, and may read it.

@@ -54,6 +54,23 @@ func StoredUses(snap *state.Snapshot, caller *auth.Rights, job *state.Job) (vers
 	return nil, nil
 }
 
+// GroupUses lists what gives privileges to someone who enters the tasks of one group of a job.
+func GroupUses(snap *state.Snapshot, caller *auth.Rights, job *state.Job, g *state.TaskGroup) []string {
+	part := withOnly(job, g)
+	uses := slices.Concat(Uses(snap, caller, part), UndefinedVolumes(snap, caller, part))
+	if len(uses) > 0 {
+		return uses
+	}
+	return volumesOfPrivilegedGroups(snap, caller, job, part)
+}
+
+// withOnly returns a copy of a job that has only one of its groups.
+func withOnly(job *state.Job, g *state.TaskGroup) *state.Job {
+	part := *job
+	part.TaskGroups = []state.TaskGroup{*g}
+	return &part
+}
+
 // runnableVersions returns a stored job, and the older versions that the cluster may start by itself.
 func runnableVersions(snap *state.Snapshot, job *state.Job) []*state.Job {
 	versions := []*state.Job{job, snap.StableVersion(job, "")}

@@ -2,6 +2,7 @@ package hostaccess
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
@@ -85,5 +86,37 @@ func TestVolumeUser(t *testing.T) {
 			"container":                 func(c *st.Cluster) { inContainer(c.Job) },
 			"a container writes it too": func(c *st.Cluster) { inContainer(c.AddJob("web", "data")) },
 		},
+	})
+}
+
+func TestSharedVolumeMakesAGroupPrivileged(t *testing.T) {
+	withBackup := func(c *st.Cluster) {
+		backup := c.Job.TaskGroups[0]
+		backup.Name, backup.Volumes = "backup", maps.Clone(backup.Volumes)
+		inContainer(c.Job)
+		c.Job.TaskGroups = append(c.Job.TaskGroups, backup)
+	}
+	protected := func(c *st.Cluster) bool {
+		return len(GroupUses(c.Snapshot(), developer(), c.Job, &c.Job.TaskGroups[0])) > 0
+	}
+
+	st.Check(t, withBackup, protected, st.Cases[bool]{
+		true: {"host network": nil},
+		false: {
+			"read-only":  st.ReadOnly,
+			"not shared": func(c *st.Cluster) { c.Job.TaskGroups[1].Volumes = nil },
+			"container":  func(c *st.Cluster) { c.Job.TaskGroups[1].Networks = c.Job.TaskGroups[0].Networks },
+		},
+	})
+}
+
+func TestKeptInputsAreProtected(t *testing.T) {
+	protected := func(c *st.Cluster) bool {
+		return VariableReader(c.Snapshot(), developer(), "default", "nomad/jobs/db/env-file/v-aaaaaaaaaa") != nil
+	}
+
+	st.Check(t, st.All(), protected, st.Cases[bool]{
+		true:  {"host network": nil},
+		false: {"only another job is privileged": func(c *st.Cluster) { inContainer(c.Job); c.AddJob("web") }},
 	})
 }

@@ -77,3 +77,23 @@ func privilegedVolumes(snap *state.Snapshot, caller *auth.Rights, volumes map[st
 	}
 	return uses
 }
+
+// volumesOfPrivilegedGroups describes the volumes that a part of a job writes and a privileged group of it mounts.
+func volumesOfPrivilegedGroups(snap *state.Snapshot, caller *auth.Rights, job, part *state.Job) (uses []string) {
+	written := map[string]bool{} // by volume key
+	for _, use := range part.VolumeUses() {
+		if _, granted := caller.Mount(use); !granted && !use.ReadOnly {
+			written[snap.VolumeKey(job.Namespace, use.Name, use.Named)] = true
+		}
+	}
+
+	for i := range job.TaskGroups {
+		other := withOnly(job, &job.TaskGroups[i])
+		for _, use := range other.VolumeUses() {
+			if written[snap.VolumeKey(job.Namespace, use.Name, use.Named)] && isOutOfReach(snap, caller, other) {
+				uses = append(uses, fmt.Sprintf("volume %q of a privileged group", use.Name))
+			}
+		}
+	}
+	return sortedSet(uses)
+}

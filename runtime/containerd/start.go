@@ -326,8 +326,14 @@ func explainStart(err error, spec runtime.TaskSpec, o taskconfig.Options) error 
 		return err
 	}
 	// runc: … unable to start container process: exec: "x": executable file not found in $PATH: unknown
-	m := regexp.MustCompile(`exec: "([^"]*)": (.*)$`).FindStringSubmatch(err.Error())
+	m := regexp.MustCompile(`exec: "((?:[^"\\]|\\.)*)": (.*)$`).FindStringSubmatch(err.Error())
 	if m != nil {
+		// A whole command line was given as the program. Its arguments may be passwords, which err repeats.
+		if end := strings.IndexAny(m[1], ` =\`); end >= 0 {
+			return fmt.Errorf("command %q cannot be run in image %s; give the program and each argument as separate "+
+				"words: %w", m[1][:end]+" ...", o.Image, runtime.ErrNotRetryable)
+		}
+
 		reason := strings.TrimSuffix(m[2], ": unknown")
 		switch {
 		case strings.Contains(reason, "not found"), strings.Contains(reason, "no such file"):

@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -134,4 +135,15 @@ func mustConfig(t *testing.T, ctx context.Context, img client.Image) ocispec.Ima
 
 func logFiles(stdout, stderr string) cio.Creator {
 	return fileCreator(cio.Config{Stdout: stdout, Stderr: stderr})
+}
+
+func TestMistypedCommandHidesItsArguments(t *testing.T) {
+	for _, command := range []string{`redis -a hunter2`, `/bin/redis "hunter2"`, "redis\nhunter2", "redis=hunter2"} {
+		cause := fmt.Errorf("unable to start container process: exec: %q: stat %s: no such file or directory", command,
+			strings.ReplaceAll(command, "\n", " "))
+		err := explainStart(cause, runtime.TaskSpec{}, taskconfig.Options{})
+		if text := err.Error(); strings.Contains(text, "hunter2") || !strings.Contains(text, "redis") {
+			t.Errorf("%q: got %v", command, err)
+		}
+	}
 }

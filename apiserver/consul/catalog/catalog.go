@@ -105,9 +105,9 @@ func serviceRow(snap *state.Snapshot, name *state.ServiceName) *api.CatalogServi
 		return nil
 	}
 	s := &api.CatalogService{Namespace: name.Namespace, Name: name.Name, CreateIndex: name.CreateIndex}
-	inProject := map[string]bool{}
+	covered := map[string]bool{}
 	for _, id := range name.Jobs {
-		inProject[id] = conceal.InProject(snap, snap.Job(name.Namespace, id))
+		covered[id] = conceal.Covers(snap, snap.Job(name.Namespace, id))
 	}
 
 	for i := range offers {
@@ -115,7 +115,7 @@ func serviceRow(snap *state.Snapshot, name *state.ServiceName) *api.CatalogServi
 		r := snap.Registration(o)
 		s.Instances = append(s.Instances, api.CatalogInstance{
 			ID: r.ID, NodeID: r.NodeID, Address: r.Address, Port: r.Port, Tags: r.Tags, Meta: r.Meta,
-			Ready: o.Why == "", CreateIndex: r.CreateIndex, Compose: inProject[r.JobID],
+			Ready: o.Why == "", CreateIndex: r.CreateIndex, Compose: covered[r.JobID],
 			Weights: *cmp.Or(o.Service.Weights, &state.ServiceWeights{Passing: 1, Warning: 1}),
 		})
 	}

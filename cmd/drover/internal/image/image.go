@@ -109,8 +109,9 @@ func imageList(images []api.ImageListItem, verbose bool, capable int) cli.List[i
 	}
 	l := cli.List[imageRow]{
 		Items: rows, Response: images,
-		Empty: "No imported images. Import one with: docker save app:1 | drover image import -",
-		Name:  func(i imageRow) string { return cmp.Or(i.name, i.Digest) },
+		Empty: "No imported images. Import one with: " +
+			"docker save app:1 | drover image import --name drover.local/NAMESPACE/app:1 -",
+		Name: func(i imageRow) string { return cmp.Or(i.name, i.Digest) },
 		Columns: []cli.Column[imageRow]{
 			column("Name", func(i imageRow) string { return cli.OrDash(i.name) }),
 			column("Digest", func(i imageRow) string { return formatDigest(i.Digest, verbose) }),

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/auth"
 	"github.com/drover-io/drover/auth/hostaccess"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,8 +42,29 @@ func writeHostAccess(ctx context.Context, w io.Writer, c *api.Client) error {
 		return err
 	}
 	_, err = fmt.Fprintf(w, "Management tokens and root on a server need nothing. Once the servers are upgraded, "+
-		"grant it to others with:\n  drover acl token update NAME --policy %s\n", auth.PolicyHostAccess)
+		"grant it to others with:\n  %s\n", strings.Join(grantCommands(snap), "\n  "))
 	return err
+}
+
+// grantCommands returns the command that gives host access to a token, and one for each Git source that will need it.
+func grantCommands(snap *state.Snapshot) []string {
+	commands := []string{"drover acl token update NAME --policy " + auth.PolicyHostAccess}
+	for src := range snap.StackSources("*") {
+		rights := auth.SourceRights(snap, src.Settings.Policy)
+		if rights == nil || rights.Allows(api.CapHostAccess, src.Namespace) {
+			continue
+		}
+
+		isPrivileged := func(job *state.Job) bool {
+			version, _ := hostaccess.StoredUses(snap, rights, job)
+			return version != nil
+		}
+		if slices.ContainsFunc(slices.Collect(snap.JobsOfStack(src.Namespace, src.Name)), isPrivileged) {
+			policies := wording.ShellQuote(src.Settings.Policy + "," + auth.PolicyHostAccess)
+			commands = append(commands, wording.Command("stack follow --policy "+policies, src.Namespace, src.Name))
+		}
+	}
+	return commands
 }
 
 // readState returns the cluster's state, with the policies that are attached to jobs, which a snapshot file encrypts.

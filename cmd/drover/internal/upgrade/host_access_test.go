@@ -15,3 +15,16 @@ func TestPlanNamesOnlyPrivilegedJobs(t *testing.T) {
 		t.Errorf("got %q, want only db", rows)
 	}
 }
+
+func TestPlanGrantsHostAccessToGitSources(t *testing.T) {
+	c := statetest.New(t)
+	c.Job.Stack = "data"
+	for _, name := range []string{"data", "site"} {
+		c.Add(&state.StackSource{Namespace: "default", Name: name, Settings: state.SourceSettings{Policy: "deployer"}})
+	}
+
+	const want = "drover stack follow --policy deployer,host-access data"
+	if got := grantCommands(c.Snapshot()); len(got) != 2 || got[1] != want {
+		t.Errorf("got %q, want a token's command and %q", got, want)
+	}
+}
