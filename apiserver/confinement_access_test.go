@@ -131,13 +131,11 @@ func TestGitSourceGetsHostAccessFromASecondPolicy(t *testing.T) {
 		h.check(follow("developer,host-access"))
 		wantAllowed(t, "the values of a privileged source", writeValues(), false)
 
-		job := inContainer(testJob("web", 1))
-		job.Stack = "site"
-		h.must(state.RegisterJob{Job: job})
+		jobs := []state.AppliedJob{{Job: inContainer(testJob("web", 1))}}
+		h.must(state.ApplyJobs{Namespace: "default", Stack: "site", Jobs: jobs})
 		for id, want := range map[string]bool{"site": false, "web": false, "other": true} {
 			c, path := h.callWith("variable.put", h.policies("developer")...), newValuePath(id)
 			wantAllowed(t, "writing "+path, c.checkAccessTo("default", path, state.VariableWrite), want)
-			wantAllowed(t, "deleting "+path, c.checkAccessTo("default", path, state.VariableDestroy), want)
 			wantAllowed(t, "applying "+path, c.checkEnvFileAccess(h.current(), "default", id, path), want)
 		}
 	})

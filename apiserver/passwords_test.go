@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -27,26 +26,22 @@ func projectJob(password string) *state.Job {
 }
 
 func TestNoRouteShowsPasswordsToReaders(t *testing.T) {
-	t.Run("compose", func(t *testing.T) { testReadersSeeNoPasswords(t, projectJob, "") })
-	t.Run("deploy", func(t *testing.T) { testReadersSeeNoPasswords(t, deployedJob, "// Written by `drover deploy`,") })
+	for _, origin := range []state.ReleaseOrigin{state.FromCompose, state.FromDeploy} {
+		t.Run(string(origin), func(t *testing.T) { testReadersSeeNoPasswords(t, origin) })
+	}
 }
 
-// deployedJob is like projectJob for a job with the shape that `drover deploy` writes.
-func deployedJob(password string) *state.Job {
-	j := projectJob(password)
-	g := &j.TaskGroups[0]
-	delete(g.Tasks[0].Config, "docker_defaults")
-	g.Name, g.Tasks[0].Name = j.ID, j.ID
-	g.RestartPolicy.Attempts, g.RestartPolicy.Mode = 3, state.RestartModeDelay
-	g.RestartPolicy.Delay, g.RestartPolicy.Interval = 2*time.Second, time.Minute
-	return j
-}
+func testReadersSeeNoPasswords(t *testing.T, origin state.ReleaseOrigin) {
+	newJob := func(password string) *state.Job {
+		j := projectJob(password)
+		j.TaskGroups[0].Tasks[0].Config["docker_defaults"] = origin == state.FromCompose
+		return j
+	}
 
-func testReadersSeeNoPasswords(t *testing.T, newJob func(password string) *state.Job, comment string) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.token("monitor")
-		h.must(state.RegisterJob{Job: newJob("hunter1"),
-			Submission: &state.Submission{Source: comment + "\nhunter1", Format: state.FormatHCL}})
+		h.must(state.RegisterJob{Job: newJob("hunter1"), Release: &state.Release{Origin: origin},
+			Submission: &state.Submission{Source: "hunter1", Format: state.FormatHCL}})
 		a := h.placeJob(newJob("hunter2"), "c1")
 
 		paths := []string{
