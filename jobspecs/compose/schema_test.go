@@ -88,6 +88,8 @@ func TestSchemaAgreesWithParser(t *testing.T) {
 		"newer_images: auto, image_age: 720h, revert_data: false": true,
 
 		"newer_images: always": false, "newer_images: auto, image_age: 3d": false, "revert_data: maybe": false,
+
+		"allow_jobs: [blog, ops/backup]": true, "allow_jobs: blog": false, "allow_jobs: ['ops/*']": false,
 	} {
 		text := "services: {web: {image: x, x-drover: {" + keys + "}}}"
 		bySchema, byParser := check(text), extensionError(t, map[string]string{"compose.yml": text})
