@@ -84,8 +84,8 @@ describe("a cluster that requires tokens", () => {
   });
 
   /** Creates a token and a login link for it, as `drover ui` does. */
-  async function createLoginLink(name, policy) {
-    const user = await call(cluster.url, "PUT", "/v1/acl/token", { Name: name, Policies: [policy] });
+  async function createLoginLink(name, ...policies) {
+    const user = await call(cluster.url, "PUT", "/v1/acl/token", { Name: name, Policies: policies });
     const res = await fetch(`${cluster.url}/v1/acl/token/onetime`, {
       method: "PUT",
       headers: { "X-Drover-Token": user.SecretID },
@@ -99,7 +99,8 @@ describe("a cluster that requires tokens", () => {
     );
 
   test("a link logs in a user of one namespace, until that user's token is deleted", async () => {
-    const { user, fragment } = await createLoginLink("dana", "developer@default");
+    // A shell in a task of the fake driver needs host access.
+    const { user, fragment } = await createLoginLink("dana", "developer@default", "host-access@default");
     const { context, page } = await newVisitor();
     const sent = [];
     context.on("request", (r) => sent.push(r.url().split("#")[0], r.headers().referer ?? ""));

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { startApplications } from "./applications-data.mjs";
 import { auditDialog, auditTab } from "./audit.mjs";
-import { call, runJob, waitUntil } from "./cluster.mjs";
+import { call, developerToken, runJob, waitUntil } from "./cluster.mjs";
 import { newPage } from "./fixtures.mjs";
 import { importSource } from "./source.mjs";
 
@@ -97,7 +97,7 @@ describe("the settings and data of an application", () => {
     assert.deepEqual(await allocations(), running);
   });
 
-  test("removing a host name warns about replacing the replicas if a health check sends one", async () => {
+  test("removing a host name warns about replacing the replicas if a health check sends one", async (t) => {
     const service = {
       Name: "notes",
       Ingress: { Hosts: ["notes.example.com", "memo.example.com"], TLS: "off" },
@@ -111,16 +111,19 @@ describe("the settings and data of an application", () => {
     };
     await runJob(cluster.url, "pad", { namespace: "shop", service: alone, count: 0 });
 
+    // The dialog plans the job, which needs host access with the fake driver.
+    const tab = await newPage(cluster.url, await developerToken(cluster.url));
+    t.after(() => tab.context().close());
     for (const [name, host, text] of [
       ["notes", "notes", "the replicas are replaced"],
       ["notes", "memo", "Nothing restarts"],
       ["pad", "pad", "Nothing restarts"], // the check keeps the last name
       ["blog", "blog", "Nothing restarts"],
     ]) {
-      await open(name, "settings");
-      await page.getByRole("button", { name: `Remove… ${host}.example.com` }).click();
-      await dialog().getByText(text).waitFor();
-      await page.keyboard.press("Escape");
+      await open(name, "settings", tab);
+      await tab.getByRole("button", { name: `Remove… ${host}.example.com` }).click();
+      await tab.locator("dialog[open]").getByText(text).waitFor();
+      await tab.keyboard.press("Escape");
     }
   });
 

@@ -68,6 +68,8 @@ export async function seedCluster(url) {
     service: { Name: "search" },
   });
   await runJob(url, "cache", { count: 2, memory: 1024 });
+  // The fake driver uses the host network, about which an isolated namespace warns.
+  await call(url, "PUT", "/v1/namespace/office", { Name: "office", Isolated: false });
   await runJob(url, "mail", { count: 2, namespace: "office" });
   await runJob(url, "checkout", { count: 3, memory: 400_000 });
   // Nothing listens on the port of a scripted task, so this check fails.

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
 import { auditPage } from "./allpages.mjs";
 import { browserErrors, cluster, expectText, newPage, open, page } from "./fixtures.mjs";
-import { call, viewerToken } from "./cluster.mjs";
+import { call, developerToken, viewerToken } from "./cluster.mjs";
 import { blog, deployed, purge } from "./jobfiles.mjs";
 
 const dialog = (tab = page) => tab.locator("dialog[open]");
@@ -89,8 +89,7 @@ describe("variables", () => {
   });
 
   test("a developer changes one item without seeing any, and a viewer gets nothing", async () => {
-    const token = await call(cluster.url, "PUT", "/v1/acl/token", { Name: "devin", Policies: ["developer"] });
-    const tab = await newPage(cluster.url, token.SecretID);
+    const tab = await newPage(cluster.url, await developerToken(cluster.url));
     await tab.goto(`${cluster.url}/ui/${path}`);
     await tab.getByText("Your token does not allow reading the items.").waitFor();
     assert.equal(await tab.getByRole("button", { name: /^(Reveal|View)/ }).count(), 0);
