@@ -91,7 +91,7 @@ func TestFaultBetweenSitesIsOneProblem(t *testing.T) {
 		"dead relay": {func(w *threeSites) { w.join("a2"); w.relay("a2"); w.status("a2", state.NodeStatusDown) },
 			"direct direct failing", []string{"a2 node is down"}},
 		"no WireGuard": {func(w *threeSites) { w.join("o3", func(n *state.Node) { n.NetKey = "" }) },
-			"direct failing failing", []string{"blocked between sites aws and office", "On o3", "wireguard-go"}},
+			"direct failing failing", []string{"blocked between sites aws and office", "On o3", "no WireGuard key"}},
 		"encryption off": {func(w *threeSites) { w.must(state.SetNetworkDefault{Encryption: "off"}) },
 			working, nil},
 		"private server": {func(w *threeSites) { w.cluster.Servers[0].PublicAddress = "" }, working,

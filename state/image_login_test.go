@@ -35,7 +35,8 @@ func TestRegistryLogins(t *testing.T) {
 	apply(put("shop", "ghcr.io", "k"), state.ErrLimit)
 	apply(put("shop", "r:1", "k"), nil)
 
-	apply(state.PutNamespace{Namespace: &state.Namespace{Name: "shop", Isolated: true}}, nil)
+	limits := &state.NamespaceCapabilities{DisableHostAccess: true}
+	apply(state.PutNamespace{Namespace: &state.Namespace{Name: "shop", Capabilities: limits}}, nil)
 	apply(state.DeleteNamespace{Name: "shop"}, nil)
 	apply(state.DeleteRegistryLogin{Namespace: "shop", Host: "r:1"}, state.ErrNotFound)
 	apply(put("shop", "r:1", "k"), state.ErrConflict)

@@ -187,7 +187,9 @@ func (c *workerCluster) deployBuild(ci *api.Client, name string) string {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.runAsRoot(imageJob("web", 0, name+"@"+res.Images[0].Digest), 0)
+	job := imageJob("web", 0, name+"@"+res.Images[0].Digest)
+	job.Namespace = "shop"
+	c.runAsRoot(job, 0)
 	return res.Images[0].Digest
 }
 
@@ -201,11 +203,12 @@ func TestRevertToRemovedImageIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		_, err := c.root.RevertJob(t.Context(), "web", 0, nil, api.WriteOptions{})
+		shop := api.WriteOptions{Namespace: "shop"}
+		_, err := c.root.RevertJob(t.Context(), "web", 0, nil, shop)
 		if !errors.Is(err, api.ErrConflict) {
 			t.Errorf("got %v, want %v", err, api.ErrConflict)
 		}
-		if _, err := c.root.RevertJob(t.Context(), "web", 1, new(uint64(2)), api.WriteOptions{}); err != nil {
+		if _, err := c.root.RevertJob(t.Context(), "web", 1, new(uint64(2)), shop); err != nil {
 			t.Error(err)
 		}
 	})

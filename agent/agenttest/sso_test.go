@@ -13,6 +13,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// unprivilegedJob returns the job "web", which needs no host access and runs nothing.
+func unprivilegedJob(t *testing.T) *state.Job {
+	return containerJob(t, "web", "count = 0\nnetwork { mode = \"bridge\" }", "")
+}
+
 func TestSSOGivesPolicies(t *testing.T) {
 	withSSO(t, func(t *testing.T, c *ssoCluster) {
 		ctx, ann := t.Context(), c.signIn("ann", "dev", "other")
@@ -21,7 +26,8 @@ func TestSSOGivesPolicies(t *testing.T) {
 			!slices.Equal(ann.Policies, []string{"developer"}) || ttl != 12*time.Hour {
 			t.Errorf("got %+v", ann.ACLTokenView)
 		}
-		c.succeed(c.as(ann.SecretID).RegisterJob(ctx, &api.JobRegisterRequest{Job: Job("web", 0)}, api.WriteOptions{}))
+		job := &api.JobRegisterRequest{Job: unprivilegedJob(t)}
+		c.succeed(c.as(ann.SecretID).RegisterJob(ctx, job, api.WriteOptions{}))
 		c.wantAudited("ann@example.com", "sso.finish", `issuer company, subject "id-ann"`, false)
 		c.wantAudited("ann@example.com", "RegisterJob", "web", false)
 
@@ -358,7 +364,7 @@ func TestPipelineLogsIn(t *testing.T) {
 		if err != nil || token.ExpirationTime.Sub(token.CreateTime) != time.Hour {
 			t.Fatalf("got %+v, %v", token, err)
 		}
-		job := &api.JobRegisterRequest{Job: Job("web", 0)}
+		job := &api.JobRegisterRequest{Job: unprivilegedJob(t)}
 		c.succeed(c.as(token.SecretID).RegisterJob(ctx, job, api.WriteOptions{}))
 		c.wantAudited("acme/shop", "RegisterJob", "web", false)
 	})

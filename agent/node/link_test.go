@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/api/peers"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -136,7 +137,7 @@ func TestFailedRegistrationIsRepeatedWithoutAChange(t *testing.T) {
 		}
 		defer to.Close()
 
-		c := &Client{node: &state.Node{}}
+		c := &Client{node: &state.Node{}, runner: &runtime.Runner{}}
 		c.Link = NewLink(anyCluster{}, nil, LinkConfig{Peers: to, Node: c.withConditions})
 		c.log, c.registered, c.healthErr = hclog.NewNullLogger(), c.node, nil
 		attemptsInAPeriod := func() int32 {

@@ -80,12 +80,14 @@ func TestImportedRoleAndPolicy(t *testing.T) {
 
 		admin := c.as(c.do(200, "PUT /v1/acl/token", `{"Name": "admin", "Type": "management"}`).field("SecretID"))
 		c.do(200, "PUT /v1/acl/policy/anonymous", `{"Rules": "node { policy = \"read\" }"}`) // enforces tokens
+		container := strings.NewReplacer(`"fake"`, `"docker"`, `"Tasks"`, `"Networks": [{"Mode": "bridge"}], "Tasks"`).
+			Replace(job(`"image": "app:1"`, 32))
 		for volume, status := range map[string]int{
 			`"Type": "host", "Source": "a"`: 200, `"Type": "host", "Source": "b"`: 403,
 			`"Type": "csi", "Source": "b"`: 403,
 		} {
 			c.as(token.field("SecretID")).do(status, "PUT /v1/jobs",
-				strings.Replace(job("", 32), `"Update"`, `"Volumes": {"v": {`+volume+`}}, "Update"`, 1))
+				strings.Replace(container, `"Update"`, `"Volumes": {"v": {`+volume+`}}, "Update"`, 1))
 		}
 
 		admin.do(200, "DELETE /v1/acl/role/"+id, "")

@@ -47,7 +47,8 @@ func TestMigrateNomadPredictsMissingPermissions(t *testing.T) {
 		namespace "*" { policy = "write", variables {
 			path "*" { capabilities = ["read"] }
 			path "mine" { capabilities = ["read", "write"] } } }`}, api.WriteOptions{}))
-		token, err := r.api.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "some", Policies: []string{"some"}})
+		policies := []string{"some", "host-access"}
+		token, err := r.api.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "some", Policies: policies})
 		r.must(token, err)
 		r.env["DROVER_TOKEN"] = token.SecretID
 		for _, path := range []string{"mine", "theirs"} {

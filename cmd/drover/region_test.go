@@ -313,7 +313,7 @@ func TestRegionSelection(t *testing.T) {
 		delete(admin.env, "DROVER_REGION")
 
 		// Every way to select a region uses the namespace of the current context.
-		admin.must("--region * namespace apply shop")
+		admin.must("--region * namespace apply --isolated=false shop")
 		admin.must("context set c0 --namespace shop")
 		admin.must("--region * var put db password=secret")
 		admin.prints("--region us var get db -t {{.Namespace}}", "^shop")
