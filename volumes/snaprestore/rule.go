@@ -174,8 +174,9 @@ func (h *history) emptiedBy() *state.Job {
 			continue
 		}
 
-		// The user has deployed the older code again, even if that deployment has failed or been replaced.
-		if d.Job.Group(h.group).Count > 0 && sameCode(h.older, d.Job, h.group) {
+		// The user has deployed the older code again, and has not taken that back by canceling its restore. The
+		// deployment may have failed or been replaced.
+		if d.Job.Group(h.group).Count > 0 && sameCode(h.older, d.Job, h.group) && !d.Rollout.Unrestored {
 			return nil
 		}
 

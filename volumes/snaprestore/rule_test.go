@@ -137,6 +137,34 @@ func TestGroupThatWasScaledToZeroKeepsTheVersionOfItsData(t *testing.T) {
 	})
 }
 
+func TestEmptiedVersionReturnsOnceItIsDeployedAgain(t *testing.T) {
+	emptied := func(c *st.Cluster) {
+		c.Job.Rollout.Groups["main"] = state.GroupRollout{}
+		c.Delete(c.Alloc)
+	}
+	deploy := func(image string, isCanceled bool) st.Change {
+		return func(c *st.Cluster) {
+			j := addVersion(c, image)
+			if image == "" {
+				j.TaskGroups = c.Snapshot().JobVersion("default", "db", 0).TaskGroups
+			}
+			j.Rollout.Groups, j.Rollout.Unrestored = map[string]state.GroupRollout{"main": {Count: 1}}, isCanceled
+		}
+	}
+	staysOut := func(c *st.Cluster) bool {
+		snap := c.Snapshot()
+		return readHistory(snap, c.Job, snap.JobVersion("default", "db", 0), "main").emptiedBy() != nil
+	}
+
+	st.Check(t, st.All(failedUpdate, emptied), staysOut, st.Cases[bool]{
+		true: {
+			"another version":      deploy("third", false),
+			"its restore canceled": st.All(deploy("", true), deploy("third", false)),
+		},
+		false: {"deployed again": st.All(deploy("", false), deploy("third", false))},
+	})
+}
+
 func TestOrdersRevert(t *testing.T) {
 	orders := func(c *st.Cluster) bool { return OrdersRevert(c.Snapshot(), c.Job, &c.Job.TaskGroups[0]) }
 	generated := group(func(g *state.TaskGroup) {
