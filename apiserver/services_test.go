@@ -13,6 +13,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// definedService registers a job with a service, and returns the service's name.
+func definedService(m *matrix) string {
+	job := testJob("listener", 0)
+	job.TaskGroups[0].Services = []state.Service{{Name: "listener", Provider: "nomad"}}
+	m.h.must(state.RegisterJob{Job: job})
+	return "listener"
+}
+
 // Services returns the fixtures of the service routes.
 func (fixtureSets) Services() map[string]fixture {
 	config := func(*matrix) string { return "a.yml" }
@@ -21,7 +29,7 @@ func (fixtureSets) Services() map[string]fixture {
 			return "web"
 		}, anyID: "an unknown service has no instances"},
 		"alloc.services":        {id: allocID, unknown: api.CodeNotFound},
-		"service.access":        {id: func(*matrix) string { return "web" }, unknown: api.CodeNotFound},
+		"service.access":        {id: definedService, unknown: api.CodeNotFound},
 		"name.read":             {id: func(*matrix) string { return "web" }, unknown: api.CodeNotFound},
 		"ingress.config.read":   {id: config, unknown: api.CodeNotFound},
 		"ingress.config.delete": {id: config, unknown: api.CodeNotFound},
