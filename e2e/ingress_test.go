@@ -211,9 +211,12 @@ func (s *servingScenario) startTraffic(t *testing.T, nodes ...*testbed.Node) (st
 			}
 		})
 	}
-	return func() int64 {
+
+	stop = func() int64 {
 		done.Store(true)
 		all.Wait()
 		return requests.Load()
 	}
+	t.Cleanup(func() { stop() }) // a failure after the test has ended would abort all others
+	return stop
 }

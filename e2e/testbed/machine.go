@@ -267,6 +267,9 @@ func (m *Machine) PowerOff() error {
 	thawDuring(volumes, func() { _ = m.init.Wait() }) // it was killed, so the exit status is of no interest
 	m.cpuTime += cpuTime + m.init.ProcessState.UserTime() + m.init.ProcessState.SystemTime()
 	m.init = nil
+
+	// Connections through the dead tunnel cannot close, and keep the network namespace responding for minutes.
+	unplug(linkName(m))
 	if errs != nil {
 		return fmt.Errorf("power off machine %s: %s", m.Name, strings.Join(errs, "; "))
 	}

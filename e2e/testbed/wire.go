@@ -136,10 +136,7 @@ func (w *Bridge) attach(m *Machine, pid int) error {
 
 // plug creates a veth pair between a bridge and the network namespace of a process.
 func plug(name string, bridge netlink.Link, peerName string, pid int) error {
-	// the kernel is still removing the previous boot's link
-	if old, err := netlink.LinkByName(name); err == nil {
-		_ = netlink.LinkDel(old) // if the link remains, LinkAdd reports it
-	}
+	unplug(name) // if the link of the previous boot remains, LinkAdd reports it
 
 	veth := &netlink.Veth{
 		LinkAttrs: netlink.LinkAttrs{Name: name, MasterIndex: bridge.Attrs().Index, Flags: net.FlagUp},
@@ -149,6 +146,13 @@ func plug(name string, bridge netlink.Link, peerName string, pid int) error {
 		return fmt.Errorf("create link: %w", err)
 	}
 	return nil
+}
+
+// unplug deletes a veth pair, unless the kernel is doing so along with its network namespace.
+func unplug(name string) {
+	if link, err := netlink.LinkByName(name); err == nil {
+		_ = netlink.LinkDel(link)
+	}
 }
 
 func (w *Bridge) setLink(m *Machine, up bool) error {
