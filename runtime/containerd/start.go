@@ -329,9 +329,9 @@ func explainStart(err error, spec runtime.TaskSpec, o taskconfig.Options) error 
 	m := regexp.MustCompile(`exec: "((?:[^"\\]|\\.)*)": (.*)$`).FindStringSubmatch(err.Error())
 	if m != nil {
 		// A whole command line was given as the program. Its arguments may be passwords, which err repeats.
-		if end := strings.IndexAny(m[1], ` =\`); end >= 0 {
+		if end := regexp.MustCompile(`[ =]|\\[nt"]`).FindStringIndex(m[1]); end != nil {
 			return fmt.Errorf("command %q cannot be run in image %s; give the program and each argument as separate "+
-				"words: %w", m[1][:end]+" ...", o.Image, runtime.ErrNotRetryable)
+				"words: %w", m[1][:end[0]]+" ...", o.Image, runtime.ErrNotRetryable)
 		}
 
 		reason := strings.TrimSuffix(m[2], ": unknown")
