@@ -1,4 +1,4 @@
-// Package hostaccess decides which jobs need api.CapHostAccess. Such a job is called privileged: whoever chooses what
+// Package hostaccess decides which jobs need api.CapHostAccess. Such a job is called privileged: a user who picks what
 // it runs could take over a node, push other jobs aside or gain permissions.
 //
 // The functions only read a snapshot, and describe what they find in words that follow "job web uses". Package

@@ -71,7 +71,7 @@ func withOnly(job *state.Job, g *state.TaskGroup) *state.Job {
 	return &part
 }
 
-// runnableVersions returns a stored job, and the older versions that the cluster may start by itself.
+// runnableVersions returns a stored job, and the older versions that the cluster may start automatically.
 func runnableVersions(snap *state.Snapshot, job *state.Job) []*state.Job {
 	versions := []*state.Job{job, snap.StableVersion(job, "")}
 	for i := range job.TaskGroups {
