@@ -84,6 +84,8 @@ type Allow struct {
 	// ClosedNetworks is a person's consent to close the projects of Plan.OpenProjects; --close-networks. Without it,
 	// they are applied and stay open.
 	ClosedNetworks bool `json:",omitempty"`
+	// BesideDocker starts a new project with new volumes although a node's Docker has it: "on_docker".
+	BesideDocker bool `json:",omitempty"`
 }
 
 func inputRoutes() []Route {

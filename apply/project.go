@@ -67,6 +67,12 @@ func (v *Version) ContinueProject(snap *state.Snapshot) (warnings []string, err 
 		next.release = v.Record
 	}
 
+	if old.Job == nil && !v.Allow.BesideDocker {
+		if err := next.checkDocker(snap); err != nil {
+			return nil, err
+		}
+	}
+
 	// Below level 8, no record tells whether the directory is the earlier one.
 	if old.Job != nil && v.IsRecorded {
 		if err := errs.First(next.checkName(old), next.checkSources(old)); err != nil {

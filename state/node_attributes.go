@@ -29,6 +29,10 @@ const AttrForeignPorts = "unique.network.ingress.foreign_ports"
 // do not report it.
 const AttrListeningPorts = "unique.network.listening_ports"
 
+// AttrDockerProjects lists the Compose projects that have containers or volumes in the node's Docker, separated by
+// commas.
+const AttrDockerProjects = "unique.docker.projects"
+
 // AttrMissingHostVolume returns the attribute that is set while the directory of a declared host_volume does not exist.
 // Unlike the other attributes in this file, the state machine reads it.
 func AttrMissingHostVolume(key string) string { return "unique.drover.missing_host_volume." + key }

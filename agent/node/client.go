@@ -120,6 +120,7 @@ type Client struct {
 
 	diskChanged    atomic.Bool // the next fingerprint is registered even if the free space differs only slightly
 	missingVolumes string      // host volumes that the last fingerprint did not find
+	dockerProjects []string    // as Docker last listed them
 
 	mu   sync.Mutex
 	node *state.Node // latest fingerprint

@@ -94,6 +94,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	c.pool.Describe(ctx, node)
 	c.describeFencing(node)
 	c.describeRestic(node)
+	c.describeDocker(ctx, node)
 	describeCompatibility(node)
 	c.describeEdge(node)
 

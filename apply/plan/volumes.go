@@ -93,7 +93,7 @@ func (p Project) CheckSplit() error {
 		}
 
 		// A copy of the project's files is easier to move than data.
-		first := names[max(0, slices.IndexFunc(names, func(name string) bool { return !isCopy(p.job, name) }))]
+		first := names[max(0, slices.IndexFunc(names, func(name string) bool { return !IsCopy(p.job, name) }))]
 		target := m[first].node
 		away := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return m[name].node == target })
 		wasConnected := slices.ContainsFunc(before, func(old []state.TaskGroup) bool {
@@ -216,8 +216,8 @@ func (p Project) commonNode(groups []string) (nodeID string) {
 	return nodeID
 }
 
-// isCopy reports whether a volume holds one version of a project's read-only files.
-func isCopy(project *state.Job, volume string) bool {
+// IsCopy reports whether a volume holds one version of a project's read-only files.
+func IsCopy(project *state.Job, volume string) bool {
 	return strings.HasPrefix(volume, project.ID+".copy/")
 }
 
@@ -225,7 +225,7 @@ func isCopy(project *state.Job, volume string) bool {
 // apply; a newer copy may belong to an apply that is about to register its version.
 func UnusedCopies(snap *state.Snapshot, old *state.Job) (unused []*state.Volume) {
 	for v := range snap.Volumes() {
-		isOwn := v.Namespace == old.Namespace && isCopy(old, v.Name)
+		isOwn := v.Namespace == old.Namespace && IsCopy(old, v.Name)
 		if isOwn && v.CreateIndex < old.JobModifyIndex && !v.Deleted && len(snap.VolumeOwner(v.Key()).SharedWith) == 0 {
 			unused = append(unused, v)
 		}

@@ -163,4 +163,5 @@ const (
 	SecretDiffers Code = "secret_differs" // a Kubernetes Secret differs from its variable
 	Ciphertext    Code = "ciphertext"
 	OldClient     Code = "old_client"
+	OnDocker      Code = "on_docker" // a new project would start empty beside its data in Docker
 )
