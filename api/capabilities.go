@@ -25,7 +25,7 @@ const (
 	CapAllocNodeExec Capability = "alloc-node-exec"
 	// CapDeployContainers grants CapSubmitJob and CapDispatchJob.
 	CapDeployContainers Capability = "deploy-containers"
-	// CapReadPasswords shows the values in the job of a Compose project. Without it, they read as Hidden.
+	// CapReadPasswords shows the values in a job from Compose or `drover deploy`. Without it, they read as Hidden.
 	CapReadPasswords Capability = "read-passwords"
 
 	CapCSIRegisterPlugin Capability = "csi-register-plugin" // submit a job with a csi_plugin block

@@ -74,7 +74,7 @@ type CatalogInstance struct {
 	Weights     state.ServiceWeights
 	Ready       bool
 	CreateIndex uint64
-	Compose     bool `json:",omitempty"` // it is from a Compose project, so its tags may require CapReadPasswords
+	Compose     bool `json:",omitempty"` // its job's values are hidden, so its tags may require CapReadPasswords
 }
 
 // CatalogTokenRequest asks what a client of the catalog may see with its token.

@@ -13,7 +13,7 @@ var passwordReaders = []api.Capability{
 	api.CapReadPasswords, api.CapSubmitJob, api.CapAllocExec, api.CapReadFS, api.CapOperatorBackup,
 }
 
-// ReadsPasswords reports whether r allows reading the values in the Compose projects of a namespace.
+// ReadsPasswords reports whether r allows reading the values that api.CapReadPasswords guards in a namespace.
 func (r *Rights) ReadsPasswords(namespace string) bool {
 	return slices.ContainsFunc(passwordReaders, func(c api.Capability) bool { return r.Allows(c, namespace) })
 }
