@@ -194,8 +194,8 @@ func (r *record) matches(as Assigned) bool {
 	if r.Job == nil || r.Job.Version != as.Job.Version || r.Job.CreateIndex != as.Job.CreateIndex {
 		return false // a job version is immutable, so its other indexes are not compared
 	}
-	if r.Job.ClosesRoutedPorts != as.Job.ClosesRoutedPorts {
-		return false // an older agent has stored the version without that field
+	if r.Job.ClosesRoutedPorts != as.Job.ClosesRoutedPorts || r.Job.PortsOnAllAddresses != as.Job.PortsOnAllAddresses {
+		return false // an older agent has stored the version without these fields
 	}
 	return reflect.DeepEqual(r.Alloc, r.keepHostIPs(assignedRow(as.Alloc)))
 }

@@ -146,6 +146,9 @@ type Job struct {
 	// NetworksClosed makes the networks of a Compose project block traffic. Set by the cluster for a new project and by
 	// CloseNetworks, and kept by its later versions and runs. From level 8 on.
 	NetworksClosed bool `json:",omitempty"`
+	// PortsOnAllAddresses publishes the ports without a host network on all addresses of the node, and not only on its
+	// main one. Set by the cluster, unless an earlier version had such a port without it. From level 8 on.
+	PortsOnAllAddresses bool `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -481,7 +484,7 @@ func (j *Job) ClearClusterFields() {
 	j.Origin, j.AdoptedPods, j.OneOff = nil, nil, nil
 	j.ImagePlatforms, j.ScheduleOf, j.TriedImages = nil, "", nil
 	j.FailFastRequested, j.DeclaredCounts, j.Paused = false, nil, false
-	j.ClosesRoutedPorts, j.NetworksClosed = false, false
+	j.ClosesRoutedPorts, j.NetworksClosed, j.PortsOnAllAddresses = false, false, false
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

@@ -282,6 +282,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j.TriedImages = t.next.triedImages(old, &j)
 	j.ClosesRoutedPorts = t.next.closesRoutedPorts(&j)
 	j.NetworksClosed = t.next.closesNetworks(old, &j)
+	j.PortsOnAllAddresses = t.next.publishesOnAllAddresses(old, &j)
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {
 		j.Version = versions[0].Version + 1

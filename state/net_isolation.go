@@ -29,6 +29,9 @@ type NetIsolation struct {
 	Groups []NetGroup `json:",omitempty"`
 	// NoOutbound is Snapshot.NoOutbound. Level 7 agents ignore it.
 	NoOutbound bool `json:",omitempty"`
+
+	// StaticPorts keeps other programs from taking the ports of jobs. Level 7 agents ignore it.
+	StaticPorts []NetStaticPorts `json:",omitempty"`
 }
 
 // IsolatedPod is an allocation that has its own IP address in an isolated namespace.
@@ -57,6 +60,12 @@ func (s *Snapshot) NetIsolation() *NetIsolation {
 	if i.Groups, i.NoOutbound = s.netGroups(), s.NoOutbound(); len(i.Groups) > 0 || i.NoOutbound {
 		digest := newHasher()
 		_ = json.NewEncoder(digest).Encode([]any{i.Groups, i.NoOutbound}) // never fails
+		i.Digest += digest.Sum64()
+	}
+
+	if i.StaticPorts = s.netStaticPorts(); len(i.StaticPorts) > 0 {
+		digest := newHasher()
+		_ = json.NewEncoder(digest).Encode(i.StaticPorts) // never fails
 		i.Digest += digest.Sum64()
 	}
 	return i
@@ -90,7 +99,8 @@ func (s *Snapshot) namespaceIsolation() *NetIsolation {
 func (s *Snapshot) isolatedPods(namespace string) (pods []IsolatedPod) {
 	for j := range s.JobsByPrefix(namespace, "") {
 		for a, pod := range s.podsOf(j) {
-			all, udp := publishedPorts(s.Node(a.NodeID), a)
+			n, version := s.Node(a.NodeID), s.JobVersion(j.Namespace, j.ID, a.JobVersion)
+			all, udp := publishedPorts(n, &Alloc{Ports: version.atEachAddress(n, a.TaskGroup, a.Ports)})
 			pods = append(pods, IsolatedPod{pod, all, udp})
 		}
 	}

@@ -10,8 +10,8 @@ type Port struct {
 	Label string `diff:",label"`
 	Value int    `json:",omitempty" diff:"static"` // the static host port; 0 for a dynamic one
 	To    int    `json:",omitempty"`               // the port inside the allocation; 0 or -1 means the host port
-	// HostNetwork selects the node address to bind, by the name of a host network or as an IPv4 address; "" means the
-	// node's main address. From level 3 on.
+	// HostNetwork selects the node address to bind, by the name of a host network or as an IPv4 address. "default"
+	// means the node's main address. So does "", except with Job.PortsOnAllAddresses. From level 3 on.
 	HostNetwork string `json:",omitempty"`
 	// Protocol is PortTCP or PortUDP; "" publishes both. From level 6 on.
 	Protocol string `json:",omitempty"`

@@ -211,7 +211,8 @@ func (s *Snapshot) closedPods(j *Job, routing portRouting) (pods []IsolatedPod) 
 			continue
 		}
 
-		closed := Alloc{Ports: routing.closedPorts(s.JobVersion(j.Namespace, j.ID, a.JobVersion), a, n)}
+		version := s.JobVersion(j.Namespace, j.ID, a.JobVersion)
+		closed := Alloc{Ports: version.atEachAddress(n, a.TaskGroup, routing.closedPorts(version, a, n))}
 		if all, udp := publishedPorts(n, &closed); len(all) > 0 {
 			pods = append(pods, IsolatedPod{NetPod: NetPod{n.Number, int(a.Slot)}, Ports: all, UDPPorts: udp})
 		}

@@ -58,6 +58,9 @@ func (t *Table) isolationIsStale(snap *state.Snapshot) bool {
 	if t.table.Isolation.NoOutbound != snap.NoOutbound() || t.projectsAreStale(snap) || t.closedPortsAreStale(snap) {
 		return true
 	}
+	if t.staticPortsAreStale(snap) {
+		return true
+	}
 	if len(t.table.Isolation.Pods) == 0 {
 		return false
 	}
@@ -114,6 +117,25 @@ func (t *Table) closedPortsAreStale(snap *state.Snapshot) bool {
 		if j := snap.Job(job.Namespace, job.ID); inUse || (j != nil && j.ClosesRoutedPorts) {
 			return true
 		}
+	}
+	return false
+}
+
+// staticPortsAreStale reports whether state.NetIsolation.StaticPorts may have changed.
+func (t *Table) staticPortsAreStale(snap *state.Snapshot) bool {
+	listed, hasVacancy := map[state.JobKey]bool{}, false
+	for _, x := range t.table.Isolation.StaticPorts {
+		listed[x.Job] = true
+		hasVacancy = hasVacancy || len(x.Vacant) > 0
+	}
+
+	for job := range snap.JobsDirtySince(t.table.Index) {
+		if listed[job] || len(snap.Job(job.Namespace, job.ID).PublishedStaticPorts()) > 0 {
+			return true
+		}
+	}
+	for range snap.NodesDirtySince(t.table.Index) { // a drain ends a vacancy
+		return hasVacancy
 	}
 	return false
 }

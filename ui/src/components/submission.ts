@@ -58,6 +58,7 @@ const nonSpecFields = new Set([
   "DeclaredCounts",
   "Paused",
   "ClosesRoutedPorts",
+  "PortsOnAllAddresses",
   "Hold",
   "OneOff",
   "Origin",
