@@ -8,6 +8,8 @@ import (
 // TakePortsRequest hands ports that belong to other programs over to the ingress of a node.
 type TakePortsRequest struct {
 	Ports []int
+	// ReturnTo reverses the handover: the ingress closes the ports, and leaves them to the program with this name.
+	ReturnTo string `json:",omitempty"`
 }
 
 // TakePortsResponse lists the ports that were handed over. The other ports of the request belonged to no program.
@@ -45,4 +47,11 @@ func ingressPortRoutes() []Route {
 func (c *Client) TakePorts(ctx context.Context, ref AgentRef, ports []int) (*TakePortsResponse, error) {
 	return writeInto[TakePortsResponse](ctx, c, "ingress.take-ports", "", WriteOptions{}, ref.query(nil),
 		TakePortsRequest{Ports: ports})
+}
+
+// ReturnPorts is the reverse of TakePorts. The jobs that publish the ports must have stopped.
+func (c *Client) ReturnPorts(ctx context.Context, ref AgentRef, ports []int, program string) error {
+	_, err := writeInto[TakePortsResponse](ctx, c, "ingress.take-ports", "", WriteOptions{}, ref.query(nil),
+		TakePortsRequest{Ports: ports, ReturnTo: program})
+	return err
 }

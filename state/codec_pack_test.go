@@ -336,10 +336,10 @@ RevertedJob: Namespace ID UndoneFrom Removed Migrated Prepare KeepGroups
 Preparation: ID Namespace JobID JobVersion TaskGroup Index NodeID Replaces Status CreateIndex ModifyIndex
 PreparationStatus: Ready Error Failed Download
 PendingRestore: Backup Snapshot Origin SavedOn Unmatched KeepAs Repeat
-Release: Origin Commit Dirty Builds Overrides Extended Notes Args Inputs Variables Project DefaultName Seeds Files Generation Creator
+Release: Origin Commit Dirty Builds Overrides Extended Notes Args Inputs Variables Project DefaultName Seeds Files Generation Creator DockerNode
 Build: Digest Commit Dirty Project
 Project: Root Remote Subdir Path
-ProjectArgs: Files EnvFiles Profiles Scale HostPaths OneGroup
+ProjectArgs: Files EnvFiles Profiles Scale HostPaths OneGroup InPlace
 Input: Kind Name Source Absent Digest Values Local Ignored Holders InSetting`
 
 func BenchmarkPack(b *testing.B) {

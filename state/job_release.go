@@ -50,6 +50,8 @@ type Release struct {
 	Generation uint64 `json:",omitempty"`
 	// Creator identifies the checkout that has made the first record, as in Input.Holders. The leader sets it.
 	Creator string `json:",omitempty"`
+	// DockerNode is the ID of the node from whose Docker this version has moved. Its services prefer to start there.
+	DockerNode string `json:",omitempty"`
 }
 
 // Build records where an image was built from. It names the image's digest, so it never describes a later image.

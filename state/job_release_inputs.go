@@ -8,6 +8,9 @@ type ProjectArgs struct {
 	Scale     map[string]int `json:",omitempty"`
 	HostPaths string         `json:",omitempty"`
 	OneGroup  bool           `json:",omitempty"`
+	// InPlace has the paths on the node of the directories that a move from Docker has not copied, by their paths in
+	// the Compose files.
+	InPlace map[string]string `json:",omitempty"`
 }
 
 // InputKind is the role of an Input in its project.
