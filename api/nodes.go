@@ -29,6 +29,9 @@ type DrainRequest struct {
 	MarkEligible bool              // when canceling, make the node eligible for scheduling
 	Meta         map[string]string `json:",omitempty"` // stored with the drain; "message" is displayed
 	DryRun       bool              `json:",omitempty"` // only report what the drain would do
+
+	// AllowMoves is the consent to state.DrainPlan.Moves. Without it, such a drain is refused with the cause "moves".
+	AllowMoves bool `json:",omitempty"`
 }
 
 // DrainResponse is the response to a DrainRequest.

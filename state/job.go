@@ -396,7 +396,7 @@ const DefaultDiskMB = 300
 
 // EphemeralDisk configures the disk space of an allocation's directory.
 type EphemeralDisk struct {
-	SizeMB int `diff:"size"` // MiB
+	SizeMB int `diff:"size"` // MiB; 0 neither reserves nor limits space
 	// Sticky passes the data to a replacement allocation, which prefers the same node. From level 3 on.
 	Sticky  bool `json:",omitempty"`
 	Migrate bool `json:",omitempty"` // also copy the data to another node; from level 3 on

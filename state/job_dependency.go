@@ -24,8 +24,8 @@ type Dependency struct {
 	Ordered bool `json:",omitempty"`
 }
 
-// maxDependencies limits the depends_on blocks of a job or group.
-const maxDependencies = 20
+// maxDependencies limits the depends_on blocks of a job or group. It lets a group wait for all others.
+const maxDependencies = maxGroups
 
 // Dependencies returns the dependencies of a group, including those of its job.
 func (j *Job) Dependencies(g *TaskGroup) []Dependency {

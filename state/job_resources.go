@@ -3,6 +3,12 @@ package state
 // AllMemoryMB as a task's MemoryMaxMB lets the task use all memory of its node.
 const AllMemoryMB = maxAmount / maxTasks
 
+// The smallest amounts that a task can request. A Compose service has them unless its file reserves more.
+const (
+	LeastCPU      = 1 // MHz
+	LeastMemoryMB = minMemoryMB
+)
+
 // Resources is the resource request of a task. Only one of CPU, MilliCores and Cores is set.
 type Resources struct {
 	CPU        int `diff:"cpu"`                          // MHz

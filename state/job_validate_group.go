@@ -259,7 +259,9 @@ func (v validation) logs(l *LogConfig, diskMB int) {
 	}
 	v.between("logs.max_files", l.MaxFiles, 1, maxCount, "")
 	v.between("logs.max_file_size", l.MaxFileSizeMB, 1, maxAmount/maxTasks, " MiB")
-	if keep := l.MaxFiles * l.MaxFileSizeMB; l.MaxFiles > 0 && l.MaxFileSizeMB > 0 && keep >= diskMB {
+
+	hasSizes := l.MaxFiles > 0 && l.MaxFileSizeMB > 0 && diskMB != 0
+	if hasSizes && l.MaxFiles*l.MaxFileSizeMB >= diskMB {
 		v.errorf("logs", "%d files of %d MiB do not fit into an ephemeral_disk of %d MiB",
 			l.MaxFiles, l.MaxFileSizeMB, diskMB)
 	}

@@ -155,7 +155,7 @@ func (v validation) hostVolumes(volumes map[string]HostVolume) {
 // disk checks a group's ephemeral_disk block. The data of a sticky disk can be used by only one allocation at a time.
 func (v validation) disk(g *TaskGroup) {
 	d := &g.EphemeralDisk
-	v.between("ephemeral_disk.size", d.SizeMB, 1, maxAmount, " MiB")
+	v.between("ephemeral_disk.size", d.SizeMB, 0, maxAmount, " MiB")
 	switch {
 	case d.Migrate && !d.Sticky:
 		v.errorf("ephemeral_disk.migrate", "requires sticky = true; otherwise replacements start with an empty disk")

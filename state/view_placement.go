@@ -1,6 +1,9 @@
 package state
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // RoomAsk is a capacity query for a number of identical allocations. Unset fields impose no requirement.
 type RoomAsk struct {
@@ -51,6 +54,37 @@ type DrainPlan struct {
 	Left []DrainLeftover `json:",omitempty"`
 	// Remaining is what the node holds back now, whether or not a drain could move it. After a drain, it is the result.
 	Remaining []DrainLeftover `json:",omitempty"`
+
+	// Moves lists what services lose by leaving the node. A drain with any needs api.DrainRequest.AllowMoves.
+	Moves []DrainMove `json:",omitempty"`
+}
+
+// DrainMove describes a Compose service that stays on its node through an outage, but that a drain would move.
+type DrainMove struct {
+	Namespace string
+	JobID     string
+	TaskGroup string
+
+	Addresses    []string `json:",omitempty"` // its published ports as HOST:PORT, which stop answering
+	HostNetwork  bool     `json:",omitempty"` // it uses the node's network, so it may listen on further ports
+	ImageVolumes bool     `json:",omitempty"` // it has data in its image's VOLUME that no volume holds
+}
+
+// Loss describes what the service loses, as in "stops answering at 127.0.0.1:5432".
+func (m DrainMove) Loss() string {
+	var losses []string
+	switch {
+	case len(m.Addresses) > 0:
+		losses = append(losses, "stops answering at "+strings.Join(m.Addresses, ", "))
+	case m.HostNetwork:
+		losses = append(losses, "stops answering at the node's addresses")
+	case !m.ImageVolumes: // the details are hidden from the caller
+		losses = append(losses, "loses its address or data")
+	}
+	if m.ImageVolumes {
+		losses = append(losses, "loses the data in its image's VOLUME")
+	}
+	return strings.Join(losses, ", and ")
 }
 
 // Values of DrainLeftover.Kind.
