@@ -24,6 +24,8 @@ type NetworkRequest struct {
 	RestartDigest *uint64 `json:",omitempty"` // restart digest of the node's table
 	// ImpairedDigest is that of the node's table.
 	ImpairedDigest *uint64 `json:",omitempty"`
+	// JobIsolation is set if the node understands state.NetUpdate.JobIsolation, which level 7 agents do not.
+	JobIsolation bool `json:",omitempty"`
 
 	Closing <-chan struct{} `json:"-"` // set by the server: closed when it stops
 }

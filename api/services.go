@@ -64,6 +64,16 @@ type ServiceAccess struct {
 	// Refused lists the groups that cannot connect, among the running jobs that the caller may read.
 	Refused []RefusedCaller `json:",omitempty"`
 	More    int             `json:",omitempty"` // number of those that are omitted
+
+	// Denied lists its published ports to which the firewall of a host has denied a connection in the last hour.
+	Denied []DeniedPort `json:",omitempty"`
+}
+
+// DeniedPort is a published port to which a rule of the host's firewall has denied a connection.
+type DeniedPort struct {
+	Node     string // its name
+	Port     int
+	Protocol string // state.PortTCP or state.PortUDP
 }
 
 // RefusedCaller is a group whose connections to a service are refused.

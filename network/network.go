@@ -386,12 +386,7 @@ func (p Pod) withAccess(overrides []state.NetAccess) Pod {
 			continue
 		}
 
-		p.Callers = x.Callers
-		p.Ports = slices.DeleteFunc(slices.Clone(p.Ports), func(port state.AllocPort) bool {
-			return slices.ContainsFunc(x.Closed, func(closed state.Port) bool {
-				return closed.Label == port.Label && closed.Value == port.HostPort
-			})
-		})
+		p.Callers, p.Ports = x.Callers, x.Published(p.Ports)
 	}
 	return p
 }

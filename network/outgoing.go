@@ -22,7 +22,7 @@ func (d *desiredState) limitOutgoing(n projectNetworks, table *state.NetTable) {
 
 	for _, p := range n.local {
 		switch {
-		case p.group != nil && p.group.Internal:
+		case table.Isolation.IsInternal(p.group):
 			d.limit(p.addr, n.neighbors(p.group))
 		case noOutbound:
 			d.limit(p.addr, nodes)

@@ -245,7 +245,7 @@ func TestPackedFieldNumbersAreStable(t *testing.T) {
 }
 
 const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped Restore Release PausesSource
-Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults Origin PodVariables PolicyChanged AdoptedPods OneOff Hold ImagePlatforms ScheduleOf TriedImages FailFastRequested DeclaredCounts Paused ClosesRoutedPorts NetworksClosed PortsOnAllAddresses
+Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled Replaces Cause PurgeIndex Multiregion RegionalCopy ReplacedBy Defaults Origin PodVariables PolicyChanged AdoptedPods OneOff Hold ImagePlatforms ScheduleOf TriedImages FailFastRequested DeclaredCounts Paused ClosesRoutedPorts NetworksClosed PortsOnAllAddresses KeptInternal
 Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget

@@ -149,6 +149,9 @@ type Job struct {
 	// PortsOnAllAddresses publishes the ports without a host network on all addresses of the node, and not only on its
 	// main one. Set by the cluster, unless an earlier version had such a port without it. From level 8 on.
 	PortsOnAllAddresses bool `json:",omitempty"`
+	// KeptInternal lists the networks that stay internal after a revert to a version that does not record which are.
+	// Set by the cluster. From level 8 on.
+	KeptInternal []string `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -288,13 +291,6 @@ type Network struct {
 	// DockerDNS makes aliases resolve to a stable address for each replica, and serves DNS at 127.0.0.11 too. From
 	// level 6 on.
 	DockerDNS bool `json:",omitempty" diff:"docker_dns"`
-}
-
-// DNSConfig is the content of the containers' resolv.conf.
-type DNSConfig struct {
-	Servers  []string `json:",omitempty"`
-	Searches []string `json:",omitempty"`
-	Options  []string `json:",omitempty"`
 }
 
 // Restart modes, which apply when the attempts of an interval are exhausted.
@@ -485,6 +481,7 @@ func (j *Job) ClearClusterFields() {
 	j.ImagePlatforms, j.ScheduleOf, j.TriedImages = nil, "", nil
 	j.FailFastRequested, j.DeclaredCounts, j.Paused = false, nil, false
 	j.ClosesRoutedPorts, j.NetworksClosed, j.PortsOnAllAddresses = false, false, false
+	j.KeptInternal = nil
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

@@ -281,7 +281,7 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	j.ImagePlatforms = t.next.PlatformsFor(spec)
 	j.TriedImages = t.next.triedImages(old, &j)
 	j.ClosesRoutedPorts = t.next.closesRoutedPorts(&j)
-	j.NetworksClosed = t.next.closesNetworks(old, &j)
+	j.NetworksClosed, j.KeptInternal = t.next.closesNetworks(old, &j), t.next.keptInternal(old, spec)
 	j.PortsOnAllAddresses = t.next.publishesOnAllAddresses(old, &j)
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {

@@ -42,7 +42,7 @@ var jobFields = []struct {
 	{"Job", 6, setByCluster, "ReplacedBy Defaults Origin PodVariables PolicyChanged AdoptedPods Hold OneOff"},
 	{"Job", 7, setByCluster, "ImagePlatforms ScheduleOf TriedImages"},
 	{"Job", 8, setByCluster, "FailFastRequested DeclaredCounts Paused ClosesRoutedPorts NetworksClosed"},
-	{"Job", 8, setByCluster, "PortsOnAllAddresses"},
+	{"Job", 8, setByCluster, "PortsOnAllAddresses KeptInternal"},
 	{"Job", 5, leaderOnly, "Multiregion RegionalCopy"},
 	{"Multiregion", 5, likeParent, "Strategy Regions"},
 	{"MultiregionStrategy", 5, likeParent, "MaxParallel OnFailure"},

@@ -19,6 +19,15 @@ type NetAccess struct {
 	Closed  []Port   `json:",omitempty"` // static ports that are no longer published
 }
 
+// Published returns those ports of an outdated allocation that are still published.
+func (x *NetAccess) Published(ports []AllocPort) []AllocPort {
+	return slices.DeleteFunc(slices.Clone(ports), func(port AllocPort) bool {
+		return slices.ContainsFunc(x.Closed, func(closed Port) bool {
+			return closed.Label == port.Label && closed.Value == port.HostPort
+		})
+	})
+}
+
 func accessDigest(all []NetAccess) uint64 {
 	if len(all) == 0 {
 		return 0

@@ -22,14 +22,15 @@ type NetIsolation struct {
 	// Ambiguous lists the namespaces whose names resolve only for their own tasks.
 	Ambiguous []string `json:",omitempty"`
 
-	// ClosedPorts is nil unless a job has ClosesRoutedPorts. Level 7 agents ignore it.
+	// The following fields are set from level 8 on. Level 7 agents ignore them.
+
+	// Namespaces is sorted. It tells a namespace that is not isolated from one that is newer than the table.
+	Namespaces  []string        `json:",omitempty"`
 	ClosedPorts *NetClosedPorts `json:",omitempty"`
+	Groups      []NetGroup      `json:",omitempty"` // of all Compose projects
 
-	// Groups has those of the Compose projects in each namespace with a closed one. Level 7 agents ignore it.
-	Groups []NetGroup `json:",omitempty"`
-	// NoOutbound is Snapshot.NoOutbound. Level 7 agents ignore it.
+	// NoOutbound is Snapshot.NoOutbound. It is set at any level, and level 7 agents ignore it too.
 	NoOutbound bool `json:",omitempty"`
-
 	// StaticPorts keeps other programs from taking the ports of jobs. Level 7 agents ignore it.
 	StaticPorts []NetStaticPorts `json:",omitempty"`
 }
@@ -40,6 +41,7 @@ type IsolatedPod struct {
 	Ports map[netip.AddrPort]int `json:",omitempty"` // the pod's ports, by the address that publishes them
 	// UDPPorts overrides Ports for the ports that are published only for UDP. Level 5 agents ignore it.
 	UDPPorts map[netip.AddrPort]int `json:",omitempty"`
+	Job      JobKey                 `json:",omitzero"` // zero from a level 7 server
 }
 
 // IsIsolated reports whether a namespace denies connections from other namespaces by default.
@@ -51,32 +53,34 @@ func (s *Snapshot) IsIsolated(namespace string) bool {
 // NetIsolation returns what nodes need to decide which pods may connect to which.
 func (s *Snapshot) NetIsolation() *NetIsolation {
 	i := s.namespaceIsolation()
-	if i.ClosedPorts = s.netClosedPorts(); i.ClosedPorts != nil {
+	if s.meta.Level >= feature.ClosedNetworks {
+		for n := range s.Namespaces() {
+			i.Namespaces = append(i.Namespaces, n.Name)
+		}
+	}
+
+	i.ClosedPorts, i.NoOutbound = s.netClosedPorts(), s.NoOutbound()
+	if i.Namespaces != nil || i.ClosedPorts != nil || i.NoOutbound {
 		digest := newHasher()
-		_ = json.NewEncoder(digest).Encode(i.ClosedPorts) // never fails
+		_ = json.NewEncoder(digest).Encode([]any{i.Namespaces, i.ClosedPorts, i.NoOutbound}) // never fails
 		i.Digest += digest.Sum64()
 	}
 
-	if i.Groups, i.NoOutbound = s.netGroups(), s.NoOutbound(); len(i.Groups) > 0 || i.NoOutbound {
-		digest := newHasher()
-		_ = json.NewEncoder(digest).Encode([]any{i.Groups, i.NoOutbound}) // never fails
-		i.Digest += digest.Sum64()
+	var parts []JobIsolation
+	for j := range s.Jobs() {
+		if part := s.JobIsolation(i, JobKey{j.Namespace, j.ID}); !part.IsEmpty() {
+			parts = append(parts, part)
+		}
 	}
-
-	if i.StaticPorts = s.netStaticPorts(); len(i.StaticPorts) > 0 {
-		digest := newHasher()
-		_ = json.NewEncoder(digest).Encode(i.StaticPorts) // never fails
-		i.Digest += digest.Sum64()
-	}
-	return i
+	return i.With(parts)
 }
 
-// namespaceIsolation returns the allocations of the isolated namespaces, including those that are starting or stopping.
+// namespaceIsolation returns the fields that level 7 agents know, without any pods.
 func (s *Snapshot) namespaceIsolation() *NetIsolation {
 	all := map[string][]IsolatedPod{}
 	for n := range tableOf[Namespace](s).all() {
 		if n.Isolated {
-			all[n.Name] = s.isolatedPods(n.Name)
+			all[n.Name] = nil
 		}
 	}
 
@@ -96,22 +100,30 @@ func (s *Snapshot) namespaceIsolation() *NetIsolation {
 	return &NetIsolation{Pods: all, Digest: digest.Sum64(), Untrusted: untrusted, Ambiguous: ambiguous}
 }
 
-func (s *Snapshot) isolatedPods(namespace string) (pods []IsolatedPod) {
-	for j := range s.JobsByPrefix(namespace, "") {
-		for a, pod := range s.podsOf(j) {
-			n, version := s.Node(a.NodeID), s.JobVersion(j.Namespace, j.ID, a.JobVersion)
-			all, udp := publishedPorts(n, &Alloc{Ports: version.atEachAddress(n, a.TaskGroup, a.Ports)})
-			pods = append(pods, IsolatedPod{pod, all, udp})
+// isolatedPods returns the pods of a job, including those that are starting or stopping.
+func (s *Snapshot) isolatedPods(j *Job) (pods []IsolatedPod) {
+	k := JobKey{j.Namespace, j.ID}
+	overrides := s.NetAccess(k)
+
+	for a, pod := range s.podsOf(j) {
+		ports := a.Ports
+		for _, x := range overrides {
+			if x.Group == a.TaskGroup && x.Version >= a.JobVersion {
+				ports = x.Published(ports)
+			}
 		}
+
+		n, version := s.Node(a.NodeID), s.JobVersion(j.Namespace, j.ID, a.JobVersion)
+		all, udp := publishedPorts(n, version.atEachAddress(n, a.TaskGroup, ports))
+		pods = append(pods, IsolatedPod{pod, all, udp, k})
 	}
-	slices.SortStableFunc(pods, func(a, b IsolatedPod) int { return cmp.Or(a.Node-b.Node, a.Slot-b.Slot) })
 	return pods
 }
 
-// publishedPorts returns the ports that a node forwards to an allocation and that other nodes can reach.
-func publishedPorts(n *Node, a *Alloc) (all, udp map[netip.AddrPort]int) {
+// publishedPorts returns those ports of an allocation that its node forwards and that other nodes can reach.
+func publishedPorts(n *Node, ports []AllocPort) (all, udp map[netip.AddrPort]int) {
 	all = map[netip.AddrPort]int{}
-	for _, p := range a.Ports {
+	for _, p := range ports {
 		ip, err := netip.ParseAddr(p.HostIP)
 		if err != nil || !ip.Unmap().Is4() {
 			ip, _ = netip.ParseAddr(n.HostIP) // an invalid address is skipped below

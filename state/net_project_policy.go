@@ -15,7 +15,7 @@ import (
 
 // Keys of Service.Meta that take effect in a closed project.
 const (
-	// MetaInternal is "true" if all networks of the service are internal.
+	// MetaInternal lists those of the service's networks that its file declares as internal, separated by spaces.
 	MetaInternal = "drover.internal"
 	// MetaAllowJobs lists other jobs that may connect, as JOB or NAMESPACE/JOB, separated by spaces.
 	MetaAllowJobs = "drover.allow_jobs"
@@ -28,9 +28,14 @@ type NetGroup struct {
 	Networks []string `json:",omitempty"` // sorted; the names are valid in the job's namespace
 	Pods     []NetPod `json:",omitempty"` // includes those that are starting or stopping
 
+	ScheduleOf string `json:",omitempty"` // as in Job
+	Version    uint64 `json:",omitempty"` // of the project
+	// InternalNetworks lists those of Networks that the project makes internal, for all projects that join them.
+	InternalNetworks []string `json:",omitempty"`
+
 	// Closed is Job.NetworksClosed. Without it, the group is only a caller, and the other fields are empty.
 	Closed   bool `json:",omitempty"`
-	Internal bool `json:",omitempty"` // it connects only to the groups that share a network with it
+	Internal bool `json:",omitempty"` // the project alone makes it so; see NetIsolation.IsInternal
 	// HasPolicy is set if it has Network.AllowFrom, which then decides alone who may connect.
 	HasPolicy bool     `json:",omitempty"`
 	Admits    []JobKey `json:",omitempty"` // see MetaAllowJobs
@@ -42,6 +47,9 @@ func (k JobKey) Covers(job JobKey) bool {
 	rest, found := strings.CutPrefix(job.ID, k.ID)
 	return k.Namespace == job.Namespace && found && (rest == "" || rest[0] == '/')
 }
+
+// Project returns the job that defines the group.
+func (g *NetGroup) Project() JobKey { return JobKey{g.Job.Namespace, cmp.Or(g.ScheduleOf, g.Job.ID)} }
 
 // SharesNetwork reports whether two groups have joined the same network.
 func (g *NetGroup) SharesNetwork(o *NetGroup) bool {
@@ -60,6 +68,24 @@ func (i *NetIsolation) Group(job JobKey, group string) *NetGroup {
 		}
 	}
 	return nil
+}
+
+// IsInternal reports whether a group connects only to those that share a network with it, because all its networks are
+// internal. As on Docker, that is a property of the network, which another project may define. g may be nil.
+func (i *NetIsolation) IsInternal(g *NetGroup) bool {
+	if g == nil || g.Internal || !g.Closed || len(g.Networks) == 0 {
+		return g != nil && g.Internal
+	}
+
+	leadsOut := func(network string) bool {
+		for k := range i.Groups {
+			if o := &i.Groups[k]; inSorted(o.InternalNetworks, network) && o.Job.Namespace == g.Job.Namespace {
+				return false
+			}
+		}
+		return true
+	}
+	return !slices.ContainsFunc(g.Networks, leadsOut)
 }
 
 // IsProject reports whether the job has the services of a Compose project, and is not derived from another job.
@@ -87,6 +113,27 @@ func (s *Snapshot) closesNetworks(old, j *Job) bool {
 	return j.IsProject()
 }
 
+// keptInternal returns Job.KeptInternal for the version that follows old, which may be nil.
+func (s *Snapshot) keptInternal(old, spec *Job) []string {
+	isStoredCopy := old != nil && spec.CreateIndex == old.CreateIndex
+	if !isStoredCopy || !old.NetworksClosed {
+		return nil
+	}
+
+	source := cmp.Or(s.JobVersion(old.Namespace, old.ID, spec.Version), spec)
+	if source.NetworksClosed || len(source.internalNetworks()) > 0 {
+		return source.KeptInternal
+	}
+	return old.internalNetworks() // the source is from before the project was closed, and may not record them
+}
+
+// internalNetworks returns the sorted networks that a project makes internal.
+func (j *Job) internalNetworks() []string {
+	names := slices.Clone(j.KeptInternal)
+	j.eachService(func(_ *TaskGroup, def *Service) { names = append(names, strings.Fields(def.Meta[MetaInternal])...) })
+	return sortedSet(names)
+}
+
 // CloseNetworks sets Job.NetworksClosed in a project from before level 8.
 type CloseNetworks struct {
 	Namespace string
@@ -105,41 +152,34 @@ func (c CloseNetworks) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("close the networks of job %q: %w", truncate(c.JobID, maxNameBytes), ErrNotFound)
 	}
 
-	if old.IsOpenProject() {
-		j := *old
-		j.NetworksClosed = true
-		t.putJob(&j)
+	if !old.IsOpenProject() {
+		return Done{Index: t.index}, nil
 	}
+
+	if saved := t.next.JobVersion(old.Namespace, old.ID, old.Version); saved != nil { // see keptInternal
+		v := *saved
+		v.NetworksClosed = true
+		versionRows(t.next).put(t, &v)
+	}
+	j := *old
+	j.NetworksClosed = true
+	t.putJob(&j)
 	return Done{Index: t.index}, nil
 }
 
-// netGroups returns NetIsolation.Groups.
-func (s *Snapshot) netGroups() (groups []NetGroup) {
-	hasClosed := map[string]bool{} // by namespace
-	for j := range s.Jobs() {
-		if j.NetworksClosed {
-			hasClosed[j.Namespace] = true
-		}
-	}
-
-	for _, namespace := range sortedKeys(hasClosed) {
-		for j := range s.JobsByPrefix(namespace, "") {
-			isDerived := j.ParentID != "" || j.ScheduleOf != ""
-			if !isDerived && (j.NetworksClosed || j.IsProject()) {
-				groups = append(groups, s.projectGroups(j)...)
-			}
-		}
-	}
-	return groups
-}
-
-// projectGroups returns the groups of a project. Those of its current version are listed before they have pods, so that
-// a node knows their rules when it starts one.
+// projectGroups returns the groups of a job if it is a project. Those of its current version are listed before they
+// have pods, so that a node knows their rules when it starts one.
 func (s *Snapshot) projectGroups(j *Job) (groups []NetGroup) {
+	isDerived := j.ParentID != "" || j.ScheduleOf != ""
+	if s.meta.Level < feature.ClosedNetworks || isDerived || (!j.NetworksClosed && !j.IsProject()) {
+		return nil
+	}
+
+	internal := j.internalNetworks()
 	find := func(job, name string) *NetGroup {
 		i := slices.IndexFunc(groups, func(g NetGroup) bool { return g.Job.ID == job && g.Group == name })
 		if i < 0 {
-			i, groups = len(groups), append(groups, s.newNetGroup(j, job, name))
+			i, groups = len(groups), append(groups, s.newNetGroup(j, job, name, internal))
 		}
 		return &groups[i]
 	}
@@ -168,8 +208,9 @@ func (s *Snapshot) projectGroups(j *Job) (groups []NetGroup) {
 	return groups
 }
 
-// newNetGroup returns a group of the project j, without its pods. job is the ID of the job that runs it.
-func (s *Snapshot) newNetGroup(j *Job, job, name string) NetGroup {
+// newNetGroup returns a group of the project j, without its pods. job is the ID of the job that runs it, and
+// internal is the result of j.internalNetworks.
+func (s *Snapshot) newNetGroup(j *Job, job, name string, internal []string) NetGroup {
 	def := &TaskGroup{}
 	for _, v := range append([]*Job{j}, s.JobVersions(j.Namespace, j.ID)...) {
 		if found := v.Group(name); found != nil {
@@ -179,15 +220,23 @@ func (s *Snapshot) newNetGroup(j *Job, job, name string) NetGroup {
 	}
 
 	services := def.sharedServices()
-	g := NetGroup{Job: JobKey{j.Namespace, job}, Group: name, Networks: joinedNetworks(services)}
+	g := NetGroup{Job: JobKey{j.Namespace, job}, Group: name, Networks: joinedNetworks(services), Version: j.Version}
+	if job != j.ID {
+		g.ScheduleOf = j.ID
+	}
 	if len(g.Networks) == 0 { // it was added to a converted job file, or its version does not record networks
 		g.Networks = j.allNetworks()
+	}
+	for _, network := range g.Networks {
+		if inSorted(internal, network) {
+			g.InternalNetworks = append(g.InternalNetworks, network)
+		}
 	}
 	if g.Closed = j.NetworksClosed; !g.Closed {
 		return g
 	}
 
-	g.Internal, g.HasPolicy = isInternal(services), len(def.AllowFrom()) > 0
+	g.Internal, g.HasPolicy = len(g.InternalNetworks) == len(g.Networks), len(def.AllowFrom()) > 0
 	g.Admits = allowedJobs(j.Namespace, services)
 	for _, k := range g.Admits {
 		for member := range s.family(s.Job(k.Namespace, k.ID)) {
@@ -231,17 +280,6 @@ func (s *Service) networks() (names []string) {
 		}
 	}
 	return names
-}
-
-// isInternal reports whether the services of one group have networks, and all of those are internal.
-func isInternal(services []Service) bool {
-	outward := slices.DeleteFunc(slices.Clone(services), func(s Service) bool { return s.Meta[MetaInternal] == "true" })
-	if len(outward) == len(services) {
-		return false
-	}
-
-	hasOwnNetwork := func(name string) bool { return name != NetworkBridge }
-	return !slices.ContainsFunc(joinedNetworks(outward), hasOwnNetwork)
 }
 
 func allowedJobs(namespace string, services []Service) (jobs []JobKey) {

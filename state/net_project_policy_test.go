@@ -2,7 +2,9 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -19,9 +21,9 @@ func TestEarlierProjectClosesOnlyOnRequest(t *testing.T) {
 
 	closing := CloseNetworks{Namespace: NamespaceDefault, JobID: "shop"}
 	h.mustFail(closing, ErrLevel)
-	edited := projectJob("shop", "db", MetaInternal, "true")
+	edited := projectJob("shop", "db", MetaInternal, "shop_default")
 	edited.NetworksClosed = true // a request cannot set it
-	if j := h.raise().job(edited); !j.IsOpenProject() || h.netGroup("shop") != nil {
+	if j := h.raise().job(edited); !j.IsOpenProject() || h.netGroup("shop").Closed {
 		t.Fatal("a new version has closed the project")
 	}
 
@@ -34,9 +36,46 @@ func TestEarlierProjectClosesOnlyOnRequest(t *testing.T) {
 		t.Error("closing has changed the allocation")
 	}
 
-	h.job(first)
-	if !h.netGroup("shop").Closed {
-		t.Error("a revert has opened the project")
+	// The first version does not record which networks are internal. Scaling copies the current one in the same way.
+	for _, version := range []uint64{0, 2} {
+		h.job(new(*h.snap().JobVersion(NamespaceDefault, "shop", version)))
+		if g := h.netGroup("shop"); !g.Closed || !g.Internal {
+			t.Errorf("after a revert to version %d: %+v", version, g)
+		}
+	}
+
+	open := h.job(projectJob("shop", "db", "note", "a file decides"))
+	h.job(edited)
+	h.job(new(*open))
+	if g := h.netGroup("shop"); !g.Closed || g.Internal {
+		t.Errorf("after a revert to a later version: %+v", g)
+	}
+}
+
+func TestInternalBelongsToTheNetwork(t *testing.T) {
+	h := storeWithPods(t)
+	join := func(namespace, id, internal string, networks ...string) {
+		j := projectJob(id, id)
+		j.Namespace = namespace
+		meta := map[string]string{MetaInternal: internal}
+		for _, name := range networks {
+			meta[MetaNetworkPrefix+name] = ""
+		}
+		j.eachService(func(_ *TaskGroup, def *Service) { clear(def.Meta); maps.Copy(def.Meta, meta) })
+		h.job(j)
+	}
+	join(NamespaceDefault, "blog", "", "private")
+	join(NamespaceDefault, "shop", "private", "private", "front")
+	join(NamespaceDefault, "wiki", "back", "private", "back")
+	join("other", "mail", "", "private")
+
+	i := h.snap().NetIsolation()
+	var got []string
+	for _, g := range i.Groups {
+		got = append(got, fmt.Sprint(g.Job.ID, " ", i.IsInternal(&g)))
+	}
+	if want := []string{"blog true", "shop false", "wiki true", "mail false"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -59,21 +98,15 @@ func TestNewProjectIsClosed(t *testing.T) {
 }
 
 func TestNetworksOfSeveralServices(t *testing.T) {
-	on := func(network, internal string) Service {
-		return Service{Meta: map[string]string{MetaNetworkPrefix + network: "", MetaInternal: internal}}
-	}
-	for name, c := range map[string]struct {
-		services []Service
-		networks []string
-		internal bool
-	}{
-		"default bridge":  {[]Service{on("bridge", "")}, []string{"bridge"}, false},
-		"with a sidecar":  {[]Service{on("back", "true"), on("bridge", "")}, []string{"back"}, true},
-		"partly internal": {[]Service{on("back", "true"), on("front", "")}, []string{"back", "front"}, false},
-		"host and none":   {[]Service{on("host", ""), on("none", "")}, nil, false},
+	for networks, want := range map[string]string{
+		"bridge": "bridge", "back bridge": "back", "front back": "back front", "host none": "",
 	} {
-		if got := joinedNetworks(c.services); !slices.Equal(got, c.networks) || isInternal(c.services) != c.internal {
-			t.Errorf("%s: got %v, internal %t", name, got, isInternal(c.services))
+		var services []Service
+		for name := range strings.FieldsSeq(networks) {
+			services = append(services, Service{Meta: map[string]string{MetaNetworkPrefix + name: ""}})
+		}
+		if got := strings.Join(joinedNetworks(services), " "); got != want {
+			t.Errorf("%s: got %q, want %q", networks, got, want)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (j *Job) atEachAddress(n *Node, group string, ports []AllocPort) []AllocPor
 	}
 
 	var all []AllocPort
-	others := n.otherAddresses()
+	others := n.OtherAddresses()
 	for _, p := range ports {
 		for _, ip := range others {
 			if labels[p.Label] {
@@ -94,14 +94,13 @@ func (j *Job) PublishedStaticPorts() (ports []int) {
 	return slices.Compact(ports)
 }
 
-// netStaticPorts returns NetIsolation.StaticPorts.
-func (s *Snapshot) netStaticPorts() (all []NetStaticPorts) {
-	for j := range s.Jobs() {
-		if ports := j.PublishedStaticPorts(); len(ports) > 0 {
-			all = append(all, NetStaticPorts{JobKey{j.Namespace, j.ID}, ports, s.vacantNodes(j)})
-		}
+// netStaticPorts returns a job's part of NetIsolation.StaticPorts.
+func (s *Snapshot) netStaticPorts(j *Job) []NetStaticPorts {
+	ports := j.PublishedStaticPorts()
+	if len(ports) == 0 {
+		return nil
 	}
-	return all
+	return []NetStaticPorts{{JobKey{j.Namespace, j.ID}, ports, s.vacantNodes(j)}}
 }
 
 // vacantNodes returns NetStaticPorts.Vacant.

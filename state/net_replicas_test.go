@@ -159,7 +159,7 @@ func TestOnePortForTwoProtocols(t *testing.T) {
 
 	h := storeWithPods(t)
 	a := h.place(h.job(with(PortUDP)), 0, "n1", 20001)
-	all, udp := publishedPorts(h.snap().Node("n1"), a)
+	all, udp := publishedPorts(h.snap().Node("n1"), a.Ports)
 	if !strings.Contains(fmt.Sprint(all), ":5300:80") || !strings.Contains(fmt.Sprint(udp), ":5300:81") {
 		t.Errorf("published ports %v, for UDP %v", all, udp)
 	}

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -141,51 +140,46 @@ type NetClosedPorts struct {
 	Pods []IsolatedPod `json:",omitempty"`
 }
 
-// netClosedPorts returns nil if no job closes ports.
-func (s *Snapshot) netClosedPorts() (c *NetClosedPorts) {
-	for j := range s.Jobs() {
-		if !s.mayClosePorts(j) {
-			continue
-		}
-		if c == nil {
-			c = &NetClosedPorts{Named: map[string][]string{}}
-		}
-		if _, known := c.Named[j.Namespace]; !known {
-			c.Named[j.Namespace] = s.namedByRouters(j.Namespace)
-		}
-		c.Pods = append(c.Pods, s.closedPods(j, portRouting{s.IngressConfig(), c.Named[j.Namespace]})...)
-	}
-	if c == nil {
+// netClosedPorts returns NetIsolation.ClosedPorts, without its pods.
+func (s *Snapshot) netClosedPorts() *NetClosedPorts {
+	if s.meta.Level < feature.RoutedPorts {
 		return nil
 	}
-	slices.SortStableFunc(c.Pods, func(a, b IsolatedPod) int { return cmp.Or(a.Node-b.Node, a.Slot-b.Slot) })
 
-	c.Addresses = map[int][]netip.Addr{}
+	c := &NetClosedPorts{Named: map[string][]string{}, Addresses: map[int][]netip.Addr{}}
+	for j := range s.Jobs() {
+		if names := j.NamedByRouters(); len(names) > 0 {
+			c.Named[j.Namespace] = append(c.Named[j.Namespace], names...)
+		}
+	}
+	for namespace, names := range c.Named {
+		c.Named[namespace] = sortedSet(names)
+	}
+
 	for n := range s.Nodes() {
-		if others := n.otherAddresses(); len(others) > 0 && n.Number > 0 && !n.Removed() {
+		if others := n.OtherAddresses(); len(others) > 0 {
 			c.Addresses[n.Number] = others
 		}
 	}
 	return c
 }
 
-// namedByRouters returns a value of NetClosedPorts.Named.
-func (s *Snapshot) namedByRouters(namespace string) (names []string) {
-	for j := range s.JobsByPrefix(namespace, "") {
-		if !j.InService() {
-			continue
-		}
-		j.eachService(func(g *TaskGroup, def *Service) {
-			for _, tag := range slices.Concat(def.Tags, def.CanaryTags) {
-				key, value, _ := strings.Cut(tag, "=")
-				key = stabletext.ToLower(strings.TrimSpace(key))
-				if strings.HasSuffix(key, ".service") && strings.Contains(key, ".routers.") {
-					name, _, _ := strings.Cut(j.interpolateTags(g, def, []string{value})[0], "@")
-					names = append(names, stabletext.ToLower(strings.TrimSpace(name)))
-				}
-			}
-		})
+// NamedByRouters returns what the job, which may be nil, adds to NetClosedPorts.Named.
+func (j *Job) NamedByRouters() (names []string) {
+	if j == nil || !j.InService() {
+		return nil
 	}
+
+	j.eachService(func(g *TaskGroup, def *Service) {
+		for _, tag := range slices.Concat(def.Tags, def.CanaryTags) {
+			key, value, _ := strings.Cut(tag, "=")
+			key = stabletext.ToLower(strings.TrimSpace(key))
+			if strings.HasSuffix(key, ".service") && strings.Contains(key, ".routers.") {
+				name, _, _ := strings.Cut(j.interpolateTags(g, def, []string{value})[0], "@")
+				names = append(names, stabletext.ToLower(strings.TrimSpace(name)))
+			}
+		}
+	})
 	return sortedSet(names)
 }
 
@@ -205,23 +199,23 @@ func (s *Snapshot) closedPods(j *Job, routing portRouting) (pods []IsolatedPod) 
 		return nil
 	}
 
-	for a := range s.AllocsByJob(j.Namespace, j.ID) {
-		n := s.Node(a.NodeID)
-		if n == nil || n.Number == 0 || a.Slot == 0 || a.TerminalClient() {
-			continue
-		}
-
-		version := s.JobVersion(j.Namespace, j.ID, a.JobVersion)
-		closed := Alloc{Ports: version.atEachAddress(n, a.TaskGroup, routing.closedPorts(version, a, n))}
-		if all, udp := publishedPorts(n, &closed); len(all) > 0 {
-			pods = append(pods, IsolatedPod{NetPod: NetPod{n.Number, int(a.Slot)}, Ports: all, UDPPorts: udp})
+	for a, pod := range s.podsOf(j) {
+		n, version := s.Node(a.NodeID), s.JobVersion(j.Namespace, j.ID, a.JobVersion)
+		closed := version.atEachAddress(n, a.TaskGroup, routing.closedPorts(version, a, n))
+		if all, udp := publishedPorts(n, closed); len(all) > 0 {
+			pods = append(pods, IsolatedPod{pod, all, udp, JobKey{j.Namespace, j.ID}})
 		}
 	}
 	return pods
 }
 
-// otherAddresses returns the addresses besides HostIP from which the node may connect to others, in ascending order.
-func (n *Node) otherAddresses() (all []netip.Addr) {
+// OtherAddresses returns the node's entry of NetClosedPorts.Addresses: those besides HostIP from which it may connect
+// to others, in ascending order.
+func (n *Node) OtherAddresses() (all []netip.Addr) {
+	if n.Number == 0 || n.Removed() {
+		return nil
+	}
+
 	for _, text := range n.HostNetworks {
 		if ip, err := netip.ParseAddr(text); err == nil && ip.Is4() && !ip.IsLoopback() && text != n.HostIP {
 			all = append(all, ip)

@@ -68,7 +68,7 @@ func TestRoutedPortClosesWithNextVersion(t *testing.T) {
 
 	h.must(RegisterJob{Job: web(1)})
 	h.must(RegisterJob{Job: web(2), Scales: true})
-	if c := h.snap().NetIsolation().ClosedPorts; c != nil {
+	if c := h.snap().NetIsolation().ClosedPorts; len(c.Pods) > 0 {
 		t.Fatalf("after an unchanged apply and scaling: %+v", c)
 	}
 

@@ -183,3 +183,10 @@ func (j *Job) hasServices() bool {
 		return len(g.Services) > 0 || slices.ContainsFunc(g.Tasks, func(t Task) bool { return len(t.Services) > 0 })
 	})
 }
+
+// DNSConfig is the content of the containers' resolv.conf.
+type DNSConfig struct {
+	Servers  []string `json:",omitempty"`
+	Searches []string `json:",omitempty"`
+	Options  []string `json:",omitempty"`
+}

@@ -195,6 +195,9 @@ type NetUpdate struct {
 
 	Regions *NetRegions `json:",omitempty"` // nil means unchanged
 	Access  []NetAccess `json:",omitempty"` // set in every update
+
+	// JobIsolation replaces parts of the table's Isolation, for a node that asks for that. It is sorted by job.
+	JobIsolation []JobIsolation `json:",omitempty"`
 }
 
 // ServiceKey identifies a service.
@@ -216,7 +219,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 	}
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
 	next.Settings, next.Ingress, next.Impaired = u.Settings, u.Ingress, u.Impaired
-	next.Isolation, next.Relays = cmp.Or(u.Isolation, t.Isolation), u.Relays
+	next.Isolation, next.Relays = cmp.Or(u.Isolation, t.Isolation).With(u.JobIsolation), u.Relays
 	next.Regions, next.Access = cmp.Or(u.Regions, t.Regions), u.Access
 	next.Nodes = mergeRows(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)

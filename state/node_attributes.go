@@ -33,6 +33,10 @@ const AttrListeningPorts = "unique.network.listening_ports"
 // commas.
 const AttrDockerProjects = "unique.docker.projects"
 
+// AttrDeniedPorts lists the published ports to which the host's firewall has denied a connection in the last hour, such
+// as "5432/tcp,53/udp".
+const AttrDeniedPorts = "unique.network.denied_ports"
+
 // AttrMissingHostVolume returns the attribute that is set while the directory of a declared host_volume does not exist.
 // Unlike the other attributes in this file, the state machine reads it.
 func AttrMissingHostVolume(key string) string { return "unique.drover.missing_host_volume." + key }

@@ -27,8 +27,8 @@ func (c *converter) scope(s *service) map[string]string {
 	if len(meta) == 0 {
 		meta[state.MetaNetworkPrefix+s.mode] = ""
 	}
-	if c.isInternal(s) {
-		meta[state.MetaInternal] = "true"
+	if internal := c.internalNetworks(s); len(internal) > 0 {
+		meta[state.MetaInternal] = strings.Join(internal, " ")
 	}
 	if len(s.extension.allowJobs) > 0 {
 		meta[state.MetaAllowJobs] = strings.Join(s.extension.allowJobs, " ")
@@ -39,10 +39,19 @@ func (c *converter) scope(s *service) map[string]string {
 	return meta
 }
 
-// isInternal reports whether a service has networks, and all of them are internal.
+// internalNetworks returns Docker's names of those networks of a service that the project declares as internal.
+func (c *converter) internalNetworks(s *service) (names []string) {
+	for _, key := range sorted(s.Networks) {
+		if s.mode == state.NetworkBridge && c.project.Networks[key].Internal {
+			names = append(names, c.networkName(key))
+		}
+	}
+	return names
+}
+
+// isInternal reports whether a service has networks, and the project declares all of them as internal.
 func (c *converter) isInternal(s *service) bool {
-	leadsOut := func(key string) bool { return !c.project.Networks[key].Internal }
-	return s.mode == state.NetworkBridge && len(s.Networks) > 0 && !slices.ContainsFunc(sorted(s.Networks), leadsOut)
+	return len(s.Networks) > 0 && len(c.internalNetworks(s)) == len(s.Networks)
 }
 
 // jobNames is the value of x-drover.allow_jobs.

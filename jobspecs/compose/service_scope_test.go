@@ -49,7 +49,7 @@ func TestServiceRecordsWhoMayConnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := parseChecked(t, dir, r)
-	for name, want := range map[string]string{"db": "true, blog ops/dump", "web": ", "} {
+	for name, want := range map[string]string{"db": "p_back, blog ops/dump", "web": "p_back, "} {
 		meta := job.Group(name).Services[0].Meta
 		if got := meta["drover.internal"] + ", " + meta["drover.allow_jobs"]; got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)

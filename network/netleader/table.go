@@ -32,9 +32,9 @@ const (
 // use.
 type Table struct {
 	mu            sync.Mutex
-	changed       chan struct{}                     // closed at the next change
-	responses     map[uint64]func() ([]byte, error) // encoded updates by base index, shared between nodes
-	fullAt        time.Time                         // when responses[0] was last dropped for its age
+	changed       chan struct{}                          // closed at the next change
+	responses     map[responseKey]func() ([]byte, error) // encoded updates, shared between nodes
+	fullAt        time.Time                              // when the full table was last dropped from responses
 	table         *state.NetTable
 	restartDigest uint64                      // the table's RestartDigest
 	generation    uint64                      // restore generation of the source snapshot
@@ -52,11 +52,16 @@ type Table struct {
 	holders       map[string]netip.Addr // floating IPs by the ID of the node that holds them
 
 	impairedDigest uint64 // the table's ImpairedDigest
-	isolationAt    uint64 // index of the last possible change to the table's Isolation
-	isolationLevel int    // the feature level at that index
+	isolation      isolationIndex
 
 	regions   regionIndex
 	regionsAt uint64 // index of the last possible change to the table's Regions
+}
+
+// responseKey holds what an update depends on. It is zero for the full table.
+type responseKey struct {
+	since        uint64
+	jobIsolation bool // see api.NetworkRequest
 }
 
 // New returns an empty Table.
@@ -77,9 +82,9 @@ func (t *Table) reset(index, generation uint64) {
 	t.providers = providerIndex{}
 	t.numbers = map[string]int{}
 	t.callers = newCallerIndex()
-	t.responses = map[uint64]func() ([]byte, error){}
+	t.responses = map[responseKey]func() ([]byte, error){}
 	t.stopped = stoppedIndex{routes: map[state.JobKey][]state.StoppedRoute{}}
-	t.holders, t.regions = nil, regionIndex{}
+	t.holders, t.regions, t.isolation = nil, regionIndex{}, isolationIndex{}
 	t.middlewares = sharedMiddlewares{tags: map[state.JobKey][]string{}}
 }
 
@@ -122,7 +127,7 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 		t.impairedDigest == impaired {
 		return false
 	}
-	t.responses = map[uint64]func() ([]byte, error){}
+	t.responses = map[responseKey]func() ([]byte, error){}
 	t.pruneTombstones()
 	close(t.changed)
 	t.changed = make(chan struct{})
@@ -276,14 +281,11 @@ func (t *Table) pruneTombstones() {
 }
 
 // since returns the changes after an index of a restore generation.
-func (t *Table) since(index, generation uint64) *state.NetUpdate {
+func (t *Table) since(index, generation uint64, jobIsolation bool) *state.NetUpdate {
 	u := &state.NetUpdate{Index: t.table.Index, Generation: t.generation, Range: t.table.Range, Digest: t.table.Digest}
 	u.RestartDigest, u.Settings, u.Ingress = t.restartDigest, t.table.Settings, t.table.Ingress
 	u.Impaired, u.Relays, u.ImpairedDigest = t.table.Impaired, t.table.Relays, t.impairedDigest
 	u.Access = t.table.Access
-	if t.isolationAt > index {
-		u.Isolation = t.table.Isolation
-	}
 	if t.regionsAt > index {
 		u.Regions = t.table.Regions
 	}
@@ -294,6 +296,7 @@ func (t *Table) since(index, generation uint64) *state.NetUpdate {
 		u.Owners, u.Isolation, u.Regions = t.table.Owners, t.table.Isolation, t.table.Regions
 		return u
 	}
+	t.addIsolation(u, index, jobIsolation)
 	if t.ownersAt > index {
 		u.Owners = t.table.Owners
 	}
@@ -342,14 +345,15 @@ func (t *Table) Poll(req *api.NetworkRequest) (encode func() ([]byte, error), ch
 	}
 
 	if since == 0 && time.Since(t.fullAt) >= maxFullAge {
-		delete(t.responses, 0)
+		delete(t.responses, responseKey{})
 		t.fullAt = time.Now()
 	}
-	if t.responses[since] == nil {
-		u := t.since(since, t.generation)
-		t.responses[since] = sync.OnceValues(func() ([]byte, error) { return encodeUpdate(u) })
+	key := responseKey{since, req.JobIsolation && since > 0}
+	if t.responses[key] == nil {
+		u := t.since(since, t.generation, key.jobIsolation)
+		t.responses[key] = sync.OnceValues(func() ([]byte, error) { return encodeUpdate(u) })
 	}
-	return t.responses[since], nil, t.size
+	return t.responses[key], nil, t.size
 }
 
 // compressors holds flate writers, each of which takes over a megabyte.

@@ -173,6 +173,7 @@ func (t *Table) Run(ctx context.Context) error {
 func (t *Table) poll(ctx context.Context) error {
 	t.mu.Lock()
 	req := &api.NetworkRequest{NodeID: t.cfg.NodeID, ClusterID: t.cfg.ClusterID(), Generation: t.generation}
+	req.JobIsolation = true
 	if t.received != nil {
 		req.Since, req.Digest = t.received.Index, t.received.Digest
 		req.RestartDigest, req.ImpairedDigest = new(t.restartDigest), new(t.received.ImpairedDigest())

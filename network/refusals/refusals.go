@@ -16,9 +16,10 @@ const maxRefused = 20
 
 // party is one end of a connection.
 type party struct {
-	job     *state.Job
-	group   *state.TaskGroup
-	project *state.NetGroup // nil unless state.NetIsolation lists it
+	job      *state.Job
+	group    *state.TaskGroup
+	project  *state.NetGroup // nil unless state.NetIsolation lists it
+	internal bool            // see state.NetIsolation.IsInternal
 }
 
 // Explain describes the groups that provide a service. It names only callers in the namespaces that are visible.
@@ -32,7 +33,8 @@ func Explain(snap *state.Snapshot, service *state.ServiceName, visible func(stri
 
 		for i := range j.TaskGroups {
 			g := &j.TaskGroups[i]
-			p := party{j, g, isolation.Group(state.JobKey{Namespace: j.Namespace, ID: j.ID}, g.Name)}
+			project := isolation.Group(state.JobKey{Namespace: j.Namespace, ID: j.ID}, g.Name)
+			p := party{j, g, project, isolation.IsInternal(project)}
 			if j.Namespace == service.Namespace && slices.Contains(p.services(), service.Name) {
 				providers = append(providers, p)
 			}
@@ -64,7 +66,7 @@ func distance(p party, service *state.ServiceName) int {
 
 func describe(snap *state.Snapshot, to party, callers []party) api.ServiceAccess {
 	access := api.ServiceAccess{
-		Job: to.job.ID, Group: to.group.Name, Internal: to.isInternal(), NoOutbound: snap.NoOutbound(),
+		Job: to.job.ID, Group: to.group.Name, Internal: to.internal, NoOutbound: snap.NoOutbound(),
 	}
 	if to.followsNetworks() {
 		access.Networks, access.AllowJobs = to.project.Networks, to.project.Admits
@@ -93,7 +95,7 @@ func judge(snap *state.Snapshot, from, to party) cause.Code {
 
 	switch {
 	case from.group == to.group:
-	case from.isInternal() && !sharesNetwork:
+	case from.internal && !sharesNetwork:
 		return cause.InternalNetwork
 	case !to.group.HasAddress(): // nothing protects the host network
 	case policy != nil:
@@ -167,8 +169,6 @@ func allowFromLine(from, to party) (line, where string) {
 }
 
 func (p party) key() state.JobKey { return state.JobKey{Namespace: p.job.Namespace, ID: p.job.ID} }
-
-func (p party) isInternal() bool { return p.project != nil && p.project.Internal }
 
 // followsNetworks reports whether Compose networks decide who may connect. A network policy takes precedence.
 func (p party) followsNetworks() bool {

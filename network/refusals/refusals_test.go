@@ -46,7 +46,7 @@ func TestExplain(t *testing.T) {
 			"job file": func(c *st.Cluster) { meta(&c.Job, state.MetaAllowJobs, "ops/dump") },
 		},
 		`internal_network: "drover.network.web_default" = ""`: {
-			"internal": func(*st.Cluster) { meta(&web, state.MetaInternal, "true") },
+			"internal": func(*st.Cluster) { meta(&web, state.MetaInternal, "front") },
 		},
 		`not_listed: allow_from = ["web"]`: {
 			"policy": func(c *st.Cluster) { c.Job.TaskGroups[0].Networks[0].AllowFrom = []string{"none"} },

@@ -55,6 +55,7 @@ const nonSpecFields = new Set([
   "TriedImages",
   "FailFastRequested",
   "NetworksClosed",
+  "KeptInternal",
   "DeclaredCounts",
   "Paused",
   "ClosesRoutedPorts",

@@ -41,6 +41,7 @@ job "wiki" {
       aliases = ["wiki"]
       meta = {
         "drover.container_name"     = "wiki"
+        "drover.internal"           = "wiki_back"
         "drover.network.wiki_back"  = "wiki"
         "drover.network.wiki_front" = "wiki"
       }
@@ -121,7 +122,7 @@ job "wiki" {
       name    = "database"
       aliases = ["database"]
       meta = {
-        "drover.internal"          = "true"
+        "drover.internal"          = "wiki_back"
         "drover.network.wiki_back" = "database"
       }
     }
@@ -194,7 +195,7 @@ job "wiki" {
       name    = "backup"
       aliases = ["backup"]
       meta = {
-        "drover.internal"          = "true"
+        "drover.internal"          = "wiki_back"
         "drover.network.wiki_back" = "backup"
       }
     }
