@@ -93,6 +93,10 @@ func drainNode(c *call, req *api.DrainRequest) (*api.DrainResponse, error) {
 	if req.DryRun {
 		return planDrain(c, req.DrainSpec)
 	}
+	if err := c.checkDrainMoves(req); err != nil {
+		return nil, err
+	}
+
 	cmd := state.SetDrain{RequestID: c.requestID, NodeID: c.id(), KeepIneligible: !req.MarkEligible, Time: c.s.b.Now()}
 	if spec := req.DrainSpec; spec != nil {
 		cmd.Drain = &state.Drain{IgnoreSystemJobs: spec.IgnoreSystemJobs, Meta: req.Meta}
@@ -114,14 +118,25 @@ func planDrain(c *call, spec *api.DrainSpec) (*api.DrainResponse, error) {
 			"a dry run requires a DrainSpec")
 	}
 	snap := c.s.b.State.Snapshot()
+	plan, err := c.drainPlan(snap, spec)
+	if err != nil {
+		return nil, err
+	}
+
+	c.index = snap.Index()
+	return &api.DrainResponse{Plan: plan, WriteResponse: api.WriteResponse{Index: c.index, RequestID: c.requestID}}, nil
+}
+
+// drainPlan returns the plan of a drain as the caller may see it.
+func (c *call) drainPlan(snap *state.Snapshot, spec *api.DrainSpec) (*state.DrainPlan, error) {
 	drain := state.Drain{IgnoreSystemJobs: spec.IgnoreSystemJobs}
 	plan := c.s.b.Decider.PlanDrain(snap, c.id(), drain, c.clusterNow(snap))
 	if plan == nil {
 		return nil, errNodeNotFound(c.id())
 	}
+
 	c.redactDrainPlan(plan)
-	c.index = snap.Index()
-	return &api.DrainResponse{Plan: plan, WriteResponse: api.WriteResponse{Index: c.index, RequestID: c.requestID}}, nil
+	return plan, nil
 }
 
 func declareLost(c *call) (*api.WriteResponse, error) {

@@ -105,6 +105,12 @@ func (c *call) redactDrainPlan(p *state.DrainPlan) {
 		}
 	}
 
+	for i, m := range p.Moves {
+		if !c.canSeeJobs(m.Namespace) {
+			p.Moves[i] = state.DrainMove{JobID: hiddenName}
+		}
+	}
+
 	for _, list := range [][]state.DrainLeftover{p.Left, p.Remaining} {
 		for i, x := range list {
 			visible := c.canSeeJobs(x.Namespace)

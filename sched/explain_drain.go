@@ -38,6 +38,7 @@ func (o Options) PlanDrain(snap *state.Snapshot, id string, drain state.Drain, n
 		return cmp.Or(sign(stuck(&a), stuck(&b)), strings.Compare(a.Name, b.Name))
 	})
 	d.addLeftovers(out, n, &drain)
+	out.Moves = drainMoves(snap, n)
 	return out
 }
 

@@ -16,7 +16,7 @@ var classFilters = []classFilter{
 var nodeFilters = []filter{
 	uniqueFilter{}, volumeFilter{}, cpuFilter{}, memoryFilter{}, diskFilter{}, coresFilter{}, deviceFilter{},
 	portFilter{}, addressFilter{}, hostNetworkFilter{}, singletonFilter{}, distinctFilter{}, quotaFilter{},
-	passiveFilter{},
+	passiveFilter{}, anchorFilter{},
 }
 
 // Filter names. They are part of the API and must not change.
@@ -42,6 +42,7 @@ const (
 	filterQuota       = "quota"
 	filterEveryNode   = "one per node"
 	filterPassive     = "passive cluster"
+	filterAnchor      = "previous node"
 )
 
 // filter excludes nodes from placement. Placement and explanations use the same filters.

@@ -1,6 +1,10 @@
 package sched
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/drover-io/drover/volumes/imagevolume"
+)
 
 type cpuFilter struct{}
 
@@ -104,7 +108,10 @@ func (insufficientMemory) remedy(spec *groupSpec, nodes []*candidateNode) (strin
 type diskFilter struct{}
 
 func (diskFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
-	if spec.res.DiskMB <= n.available.DiskMB || spec.inheritsDisk(n.slot-1, n.node.ID) {
+	// A Compose service reserves no space, but could not start on a full disk.
+	isFull := n.node.Resources.DiskMB == 0 && imagevolume.PassedOn(spec.job, spec.group)
+	fits := spec.res.DiskMB <= n.available.DiskMB && !isFull
+	if fits || spec.inheritsDisk(n.slot-1, n.node.ID) {
 		return nil
 	}
 	return []reason{insufficientDisk{}}
@@ -118,13 +125,23 @@ type insufficientDisk struct{}
 
 func (insufficientDisk) filter() string { return filterDisk }
 func (insufficientDisk) text(spec *groupSpec) string {
+	if spec.res.DiskMB == 0 {
+		return "has no free space"
+	}
 	return fmt.Sprintf("needs %d MiB, more than is free", spec.res.DiskMB)
 }
-func (insufficientDisk) textOn(spec *groupSpec, n *candidateNode) string {
+func (r insufficientDisk) textOn(spec *groupSpec, n *candidateNode) string {
+	if spec.res.DiskMB == 0 {
+		return withFilterName(r, spec)
+	}
+
 	free, total := max(0, n.available.DiskMB), n.node.Resources.DiskMB
 	return fmt.Sprintf("disk: needs %d MiB, %d MiB of %d MiB free", spec.res.DiskMB, free, total)
 }
 func (insufficientDisk) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	if spec.res.DiskMB == 0 {
+		return "free up disk space", len(nodes)
+	}
 	return suggestLower("disk", "MiB", spec, nodes, func(n *candidateNode) int { return n.available.DiskMB })
 }
 

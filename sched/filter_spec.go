@@ -119,6 +119,11 @@ func (spec *groupSpec) addChecks(cs []state.Constraint) {
 	}
 }
 
+// reservesNoMemory reports whether the group is a Compose service whose file reserves no memory.
+func (spec *groupSpec) reservesNoMemory() bool {
+	return spec.res.MemoryMB == state.LeastMemoryMB*len(spec.group.Tasks) && imagevolume.PassedOn(spec.job, spec.group)
+}
+
 // resourcesOn returns the resources that an allocation reserves on a node.
 func (spec *groupSpec) resourcesOn(n *state.Node) resources {
 	if !spec.cpuPerNode {

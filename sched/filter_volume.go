@@ -263,23 +263,23 @@ type dataElsewhere struct {
 
 func (dataElsewhere) filter() string { return filterVolume }
 
-// obstacle returns a clause on why the node with the data takes no allocations, if so, and what to do about the node.
-func (r dataElsewhere) obstacle() (clause, action string) {
+// obstacleOf returns a clause on why a node takes no allocations, if so, and what to do about the node.
+func obstacleOf(n *state.Node) (clause, action string) {
 	switch {
-	case r.node.Removed():
+	case n.Removed():
 		return ", which was removed", "rejoin"
-	case r.node.Status != state.NodeStatusReady:
-		return ", which is " + r.node.Status, "recover"
-	case r.node.Eligibility != state.NodeEligible:
+	case n.Status != state.NodeStatusReady:
+		return ", which is " + n.Status, "recover"
+	case n.Eligibility != state.NodeEligible:
 		return ", which is ineligible", "enable scheduling on"
-	case r.node.HasCondition(state.ConditionDiskFailing):
+	case n.HasCondition(state.ConditionDiskFailing):
 		return ", which cannot write to its disk", "repair the disk of"
 	}
 	return "", "free up resources on"
 }
 
 func (r dataElsewhere) text(spec *groupSpec) string {
-	clause, _ := r.obstacle()
+	clause, _ := obstacleOf(r.node)
 	kind := "volume"
 	if path.IsAbs(r.volume) {
 		kind = "path"
@@ -289,7 +289,7 @@ func (r dataElsewhere) text(spec *groupSpec) string {
 }
 
 func (r dataElsewhere) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
-	_, action := r.obstacle()
+	_, action := obstacleOf(r.node)
 	action += " node " + r.node.Name + ", which has the data"
 	if snap := spec.volumeSnap; snap != nil {
 		key := snap.VolumeKey(spec.job.Namespace, r.volume, true)
@@ -305,6 +305,7 @@ func (jl *jobLayout) pinToData(snap *state.Snapshot, job *state.Job) {
 	jl.snap = snap
 	for i := range job.TaskGroups {
 		jl.pinStickyDisks(snap, job, &job.TaskGroups[i])
+		jl.pinToAnchors(snap, job, &job.TaskGroups[i])
 		jl.project.addHomes(snap, job, &job.TaskGroups[i])
 		if locations := locality.Volumes(snap, job, &job.TaskGroups[i]); locations != nil {
 			if jl.data == nil {
@@ -322,6 +323,6 @@ func (s *search) perSlot() bool { return s.reserves || s.pinsSlots() }
 func (s *search) pinsSlots() bool {
 	group := s.spec.group.Name
 	return len(s.layout.data[group]) > 0 || len(s.layout.disks[group]) > 0 || s.layout.system[group] != nil ||
-		len(s.layout.project.homes[group]) > 0 || s.inheritsDisk ||
+		len(s.layout.project.homes[group]) > 0 || len(s.layout.anchors[group]) > 0 || s.inheritsDisk ||
 		slices.ContainsFunc(s.spec.volumes, func(v state.VolumeRequest) bool { return v.PerAlloc })
 }

@@ -25,6 +25,7 @@ type jobLayout struct {
 	quota  *jobQuota                            // nil if the job has no quota
 
 	project project
+	anchors map[string]map[int]*state.Alloc // see anchorFilter; by group and index
 
 	writers map[string][]state.VolumeWriter // cache of the writers of shared volumes, by name
 	claims  map[string][]state.VolumeClaim  // cache of the claims on remote volumes, by key

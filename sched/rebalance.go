@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/imagevolume"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 const (
@@ -63,6 +64,8 @@ func (g *groupDiff) whyNotRebalanced(d *jobDiff) string {
 		return ""
 	case group.KeepsData(), g.anyLive(imagevolume.Kept):
 		return "it has local data"
+	case locality.FollowsDocker(d.job, group) && locality.HasFixedAddress(group):
+		return "its published ports would get another address"
 	case g.inRollout && (g.status == state.RolloutRunning || g.status == state.RolloutPaused):
 		return "a deployment is in progress"
 	case len(g.replacements)+len(g.requests) > 0:

@@ -34,7 +34,7 @@ func newProject(specs []*groupSpec) (p project) {
 		p.members = append(p.members, spec)
 		hasData := spec.group.KeepsData() || len(spec.localVolumeKeys()) > 0 ||
 			len(locality.SharedPaths(spec.job, spec.group)) > 0
-		if hasData || hasFixedAddress(spec.group) {
+		if hasData || locality.HasFixedAddress(spec.group) {
 			p.settled = append(p.settled, spec)
 		}
 	}
@@ -45,21 +45,9 @@ func hasGroup(specs []*groupSpec, spec *groupSpec) bool {
 	return slices.ContainsFunc(specs, func(o *groupSpec) bool { return o.group.Name == spec.group.Name })
 }
 
-// hasFixedAddress reports whether clients may know a port of the group together with its node.
-func hasFixedAddress(g *state.TaskGroup) bool {
-	return slices.ContainsFunc(g.Networks, func(n state.Network) bool {
-		return len(n.ReservedPorts) > 0 || n.Mode == state.NetworkHost
-	})
-}
-
 // addHomes records where the slots of a group last ran, unless they were told to leave.
 func (p *project) addHomes(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) {
-	residents := locality.Residents(snap, job, g)
-	if len(residents) == 0 {
-		residents = locality.Publishers(snap, job, g)
-	}
-
-	for index, a := range residents {
+	for index, a := range locality.Homes(snap, job, g) {
 		if a.Migrate {
 			continue
 		}
@@ -86,7 +74,7 @@ func (homeScorer) score(s *search, pos int) float64 {
 	switch last := s.home(); {
 	case last == nil, s.fleet.nodes[pos].node.ID != last.NodeID:
 		return 0
-	case hasFixedAddress(s.spec.group), !s.layout.ranSameWork(last, s.spec):
+	case locality.HasFixedAddress(s.spec.group), !s.layout.ranSameWork(last, s.spec):
 		return stickyWeight
 	}
 	return homeWeight

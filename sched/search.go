@@ -71,6 +71,10 @@ func (n scoredNode) better(o scoredNode) bool {
 }
 
 func (c *capacity) newSearch(spec *groupSpec, layout *jobLayout, algorithm Algorithm) *search {
+	if spec.reservesNoMemory() { // packing would never find a node full, and put all projects on one
+		algorithm = Spread
+	}
+
 	s := &search{
 		capacity: c, spec: spec, layout: layout, algorithm: algorithm, collocated: layout.nodes[spec.group.Name],
 		classes: make([]classResult, len(c.fleet.classes)), byValue: map[string]*peers{},

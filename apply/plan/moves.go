@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/cause"
 	"github.com/drover-io/drover/volumes/imagevolume"
+	"github.com/drover-io/drover/volumes/locality"
 )
 
 // checkMoves refuses an edit whose side effect is that a running service loses its address, or the data in its image's
@@ -46,8 +47,7 @@ func (p Project) asksToMove(group string) bool {
 // effectsOf describes what a service loses by a move. It returns "" for nothing.
 func effectsOf(j *state.Job, move state.PlannedMove) string {
 	var effects []string
-	publishes := func(n state.Network) bool { return len(n.ReservedPorts) > 0 || n.Mode == state.NetworkHost }
-	if slices.ContainsFunc(j.Group(move.TaskGroup).Networks, publishes) {
+	if locality.HasFixedAddress(j.Group(move.TaskGroup)) {
 		effects = append(effects, "its ports get another address")
 	}
 	if move.ImageVolumes {

@@ -10,7 +10,7 @@ import (
 // Publishers returns the newest allocations of a job that have had one of a group's static ports, by index. A renamed
 // service takes over their nodes. It returns nil unless the group follows Docker.
 func Publishers(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]*state.Alloc {
-	ports := staticPorts(g)
+	ports := StaticPorts(g)
 	if !FollowsDocker(job, g) || len(ports) == 0 {
 		return nil
 	}
@@ -24,14 +24,15 @@ func Publishers(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[in
 		}
 
 		last := newest[a.Index]
-		if slices.ContainsFunc(staticPorts(old), isOwn) && (last == nil || order.Newer(a, last)) {
+		if slices.ContainsFunc(StaticPorts(old), isOwn) && (last == nil || order.Newer(a, last)) {
 			newest[a.Index] = a
 		}
 	}
 	return newest
 }
 
-func staticPorts(g *state.TaskGroup) (ports []int) {
+// StaticPorts returns the numbers of the ports that a group reserves on its node.
+func StaticPorts(g *state.TaskGroup) (ports []int) {
 	for _, n := range g.Networks {
 		for _, p := range n.ReservedPorts {
 			ports = append(ports, p.Value)

@@ -1,9 +1,9 @@
 // Actions on a node.
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiError, write } from "../api";
 import { Action } from "../components/dialog";
 import { formatList, pluralize, shellQuote } from "../format";
-import type { AllocListItem, DrainAnswer, DrainLeftover, DrainPlan, DrainStep } from "../types";
+import type { AllocListItem, DrainAnswer, DrainLeftover, DrainMove, DrainPlan, DrainStep } from "../types";
 import { VolumesAtStake } from "./losses";
 
 interface NodeRef {
@@ -47,18 +47,23 @@ const deadlines = [
   { label: "immediately (services are down until rescheduled)", flag: "--force", duration: -1 },
 ];
 
+function drainRequest(Deadline: number, allowMoves: boolean) {
+  return allowMoves ? { DrainSpec: { Deadline }, AllowMoves: true } : { DrainSpec: { Deadline } };
+}
+
 export function Drain({ node: n }: { node: NodeRef }) {
   const [selected, setSelected] = useState(1);
   const { flag, duration } = deadlines[selected]!;
+  const showsMoves = useRef(false); // the user consents only to what the dialog shows
   return (
     <Action
       label="Drain"
       capability="node:write"
       title={`Drain ${n.Name}?`}
       command={`drover node drain ${flag} ${shellQuote(n.Name)}`}
-      run={() => write(`v1/node/${n.ID}/drain`, { DrainSpec: { Deadline: duration } })}
+      run={() => write(`v1/node/${n.ID}/drain`, drainRequest(duration, showsMoves.current))}
     >
-      <DrainPreview node={n} />
+      <DrainPreview node={n} showsMoves={showsMoves} />
       <label class="deadline">
         Stop remaining allocations
         <select class="field" value={selected} onChange={(e) => setSelected(Number(e.currentTarget.value))}>
@@ -135,8 +140,9 @@ export function useDrainPlan(node: NodeRef): { plan?: DrainPlan; error?: ApiErro
 }
 
 /** Shows which allocations a drain would migrate, and which cannot be placed elsewhere. */
-function DrainPreview({ node }: { node: NodeRef }) {
+function DrainPreview({ node, showsMoves }: { node: NodeRef; showsMoves: { current: boolean } }) {
   const { plan, error } = useDrainPlan(node);
+  showsMoves.current = (plan?.Moves ?? []).length > 0;
   if (error)
     return (
       <p class="failed">
@@ -168,6 +174,7 @@ function DrainPreview({ node }: { node: NodeRef }) {
           to migrate.
         </p>
       )}
+      <MovedAddresses items={plan.Moves ?? []} />
       <Unplaceable steps={stepsWith("no room")} />
       <Leftovers items={plan.Left ?? []} />
       {moves.length > 0 && (
@@ -180,6 +187,23 @@ function DrainPreview({ node }: { node: NodeRef }) {
           ))}
         </ul>
       )}
+    </>
+  );
+}
+
+/** Lists the Compose services that leave their published ports or the data of their image behind. */
+function MovedAddresses({ items }: { items: DrainMove[] }) {
+  return (
+    <>
+      {items.map((m, i) => (
+        <p class="loss" key={i}>
+          <b>{m.TaskGroup ? `Service ${m.TaskGroup} of ${m.JobID}` : "A service that you cannot see"} leaves the node.</b>
+          {m.Addresses?.length
+            ? ` It stops answering at ${formatList(m.Addresses)}.`
+            : m.HostNetwork && " It stops answering at the node's addresses."}
+          {m.ImageVolumes && " It loses the data in its image's VOLUME."}
+        </p>
+      ))}
     </>
   );
 }

@@ -24,12 +24,14 @@ type leaveOptions struct {
 	out      cli.Output
 	drain    bool
 	force    bool
+	yes      bool
 	deadline time.Duration
 }
 
 func (o *leaveOptions) addFlags(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.BoolVar(&o.drain, "drain", false, "drain the node before leaving")
+	fs.BoolVarP(&o.yes, "yes", "y", false, "with --drain, skip the confirmation of published ports that move")
 	fs.DurationVar(&o.deadline, "deadline", time.Hour,
 		"cancel the drain after this time and keep the agent in the cluster")
 	fs.BoolVar(&o.force, "force", false,
@@ -166,7 +168,7 @@ func (o *leaveOptions) drainNode(ctx context.Context, a *cli.App, c *api.Client,
 	if started {
 		req := api.DrainRequest{DrainSpec: &api.DrainSpec{},
 			Meta: map[string]string{"message": "the agent is leaving the cluster"}}
-		if _, err := c.DrainNode(ctx, n.ID, req, api.WriteOptions{}); err != nil {
+		if err := node.StartDrain(ctx, a, c, n.ID, req, o.yes); err != nil {
 			return err
 		}
 	}

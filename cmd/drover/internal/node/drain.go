@@ -40,6 +40,9 @@ stop. Batch jobs run to completion, and system jobs stop last. Allocations that 
 at the deadline are stopped. The agent keeps running, and the node accepts no new
 allocations until you make it eligible again.
 
+If the drain would move a published port of a Compose service to another address, the
+command names it and asks first. A reboot needs no drain: the port waits for its node.
+
 The command monitors the drain. Ctrl-C detaches without canceling it. The exit code is
 1 if the node fails, the drain is canceled, or it leaves a service down or the only
 copy of a volume on the node. --dry-run predicts that, with the same exit code.` + RemoveHelp,
@@ -71,7 +74,7 @@ copy of a volume on the node. --dry-run predicts that, with the same exit code.`
 	fs.BoolVar(&d.keepIneligible, "keep-ineligible", false,
 		"with --disable, keep the node ineligible for new allocations")
 	fs.BoolVar(&d.self, "self", false, "select the node of the connected agent")
-	fs.BoolVarP(&d.yes, "yes", "y", false, "skip the confirmation prompt of --force")
+	fs.BoolVarP(&d.yes, "yes", "y", false, "skip the confirmation of --force, and of published ports that move")
 	fs.StringVarP(&d.message, "message", "m", "", "reason for the drain, shown by node status")
 	fs.StringToStringVar(&d.meta, "meta", nil, "`key=value` metadata for the drain (repeatable)")
 	cmd.MarkFlagsMutuallyExclusive("enable", "disable", "monitor", "dry-run")
@@ -92,6 +95,9 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 			return err
 		}
 		if err := writeDrainPlan(a.Out, plan); err != nil {
+			return err
+		}
+		if err := writeMoves(a.Out, plan.Moves); err != nil {
 			return err
 		}
 		return leftoverError("a drain of node "+n.Name+" would leave", plan.Left)
@@ -177,8 +183,7 @@ func (d *drainOptions) start(ctx context.Context, a *cli.App, c *api.Client, n a
 		}
 		meta["message"] = d.message
 	}
-	req := api.DrainRequest{DrainSpec: spec, Meta: meta}
-	if _, err := c.DrainNode(ctx, n.ID, req, api.WriteOptions{}); err != nil {
+	if err := StartDrain(ctx, a, c, n.ID, api.DrainRequest{DrainSpec: spec, Meta: meta}, d.yes); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(a.Out, "Draining node %s: it accepts no new allocations; %s.\n", label, deadlineText)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/wording"
 )
@@ -33,6 +34,8 @@ type remover struct {
 
 	client *api.Client
 	plan   *api.RemovalPlan
+
+	showedMoves bool // the plan has named published ports that the drain moves
 }
 
 func newNodeRemove(a *cli.App) *cobra.Command {
@@ -102,11 +105,13 @@ func (r *remover) run(ctx context.Context, name string) (err error) {
 
 // prepare prints the plan, prompts for confirmation and drains the node.
 func (r *remover) prepare(ctx context.Context) error {
-	steps, err := r.planDrain(ctx)
+	drain, err := r.planDrain(ctx)
 	if err != nil {
 		return err
 	}
-	show := func(w io.Writer) error { return r.writePlan(w, steps) }
+
+	r.showedMoves = len(drain.Moves) > 0
+	show := func(w io.Writer) error { return errs.First(r.writePlan(w, drain.Allocs), writeMoves(w, drain.Moves)) }
 	if r.dryRun {
 		return r.output.Print(r.Out, r.plan, show)
 	}
@@ -121,7 +126,7 @@ func (r *remover) prepare(ctx context.Context) error {
 	if !r.shouldDrain() {
 		return nil
 	}
-	if err := r.drain(ctx, steps); err != nil {
+	if err := r.drain(ctx, drain.Allocs); err != nil {
 		return r.incompleteError(ctx, err)
 	}
 	return nil

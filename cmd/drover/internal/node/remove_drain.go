@@ -19,16 +19,12 @@ const disconnectGrace = 15 * time.Second
 // shouldDrain reports whether the node is drained before it is removed.
 func (r *remover) shouldDrain() bool { return r.plan.Client && r.plan.Reachable && !r.force }
 
-// planDrain returns what the drain will do to each allocation.
-func (r *remover) planDrain(ctx context.Context) ([]state.DrainStep, error) {
-	if !r.shouldDrain() || r.plan.Allocations == 0 {
-		return nil, nil
+// planDrain returns what the drain will do. The plan is empty if there is none.
+func (r *remover) planDrain(ctx context.Context) (*state.DrainPlan, error) {
+	if !r.shouldDrain() {
+		return &state.DrainPlan{}, nil
 	}
-	plan, err := r.client.PlanDrain(ctx, r.plan.NodeID, api.DrainSpec{})
-	if err != nil {
-		return nil, err
-	}
-	return plan.Allocs, nil
+	return r.client.PlanDrain(ctx, r.plan.NodeID, api.DrainSpec{})
 }
 
 // drain drains the node and returns when it is empty or has failed. It tolerates a leader change.
@@ -57,6 +53,7 @@ func (r *remover) drain(ctx context.Context, steps []state.DrainStep) error {
 func (r *remover) setDrain(ctx context.Context, deadline time.Duration) error {
 	_, err := r.client.DrainNode(ctx, r.plan.NodeID, api.DrainRequest{
 		DrainSpec: &api.DrainSpec{Deadline: deadline}, Meta: map[string]string{"message": "the node is being removed"},
+		AllowMoves: r.showedMoves,
 	}, api.WriteOptions{})
 	return err
 }
