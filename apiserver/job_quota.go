@@ -1,14 +1,18 @@
 package apiserver
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 
 	"github.com/drover-io/drover/state"
 )
 
-// quotaMemoryMB is the least memory that a container without a limit gets in a namespace with a quota.
-const quotaMemoryMB = 512
+// What a container gets in a namespace with a quota, if it has no memory limit or reserves no CPU.
+const (
+	quotaMemoryMB = 512
+	quotaCPU      = 100 // MHz
+)
 
 // reserveMemoryLimits makes the containers with docker_defaults reserve all memory that they may use, if their
 // namespace has a quota. It would otherwise refuse most Compose projects.
@@ -17,7 +21,9 @@ func reserveMemoryLimits(snap *state.Snapshot, job *state.Job) (warnings []strin
 		return nil
 	}
 
-	for _, g := range job.TaskGroups {
+	for k := range job.TaskGroups {
+		g := &job.TaskGroups[k]
+		reserveDefaults(g)
 		for i := range g.Tasks {
 			if t := &g.Tasks[i]; reserveMemoryLimit(t) {
 				warnings = append(warnings, fmt.Sprintf("task %q reserves and is limited to %d MiB, because namespace "+
@@ -27,6 +33,16 @@ func reserveMemoryLimits(snap *state.Snapshot, job *state.Job) (warnings []strin
 		}
 	}
 	return warnings
+}
+
+// reserveDefaults gives a group the CPU and disk that it has not reserved, which its quota would otherwise not count.
+func reserveDefaults(g *state.TaskGroup) {
+	g.EphemeralDisk.SizeMB = cmp.Or(g.EphemeralDisk.SizeMB, state.DefaultDiskMB)
+	for i := range g.Tasks {
+		if t := &g.Tasks[i]; t.Config["docker_defaults"] == true && t.Resources.CPU == state.LeastCPU {
+			t.Resources.CPU = quotaCPU
+		}
+	}
 }
 
 // reserveMemoryLimit reports whether it has changed the task.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
+	"github.com/drover-io/drover/state"
 )
 
 // Cpusets pins cgroups to CPU cores with the kernel's cpuset controller.
@@ -84,11 +85,25 @@ func (a *alloc) updateCgroup() {
 
 	shares := int64(0)
 	if !rec.Ended {
-		node := a.r.cfg.Node()
-		shares = cpuShares(node, rec.group().ResourcesOn(&node.Resources).CPU)
+		node, mhz := a.r.cfg.Node(), 0
+		for i := range rec.group().Tasks {
+			mhz += weighedCPU(node, &rec.group().Tasks[i])
+		}
+		shares = cpuShares(node, mhz)
 	}
 	err := a.r.cfg.Weigh(filepath.Join(a.r.cfg.Cgroup, a.id), shares)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the cgroup is removed with the last task
 		a.log.Warn("cannot set the CPU weight of the allocation's cgroup; using the default weight", "error", err)
 	}
+}
+
+// unreservedCPU is the weight in MHz of a Compose service that reserves no CPU. It equals a job's default reservation.
+const unreservedCPU = 100
+
+// weighedCPU returns the MHz by which a task shares a busy CPU. A service that reserves none would otherwise starve.
+func weighedCPU(node *state.Node, t *state.Task) int {
+	if t.Resources.CPU == state.LeastCPU && t.Config["docker_defaults"] == true {
+		return unreservedCPU
+	}
+	return t.Resources.CPUOn(&node.Resources)
 }

@@ -118,7 +118,7 @@ func (r *Runner) activeAllocs() []*alloc {
 func (a *alloc) limits(rec *record, t *state.Task) Limits {
 	node := a.r.cfg.Node()
 	l := Limits{
-		CPUShares: cpuShares(node, t.Resources.CPUOn(&node.Resources)), MemoryMB: int64(t.Resources.MemoryMB),
+		CPUShares: cpuShares(node, weighedCPU(node, t)), MemoryMB: int64(t.Resources.MemoryMB),
 		Cores: a.r.taskCores(rec, t.Name, a.r.sharedCores),
 	}
 	maxMB := t.Resources.MemoryMaxMB

@@ -6,8 +6,15 @@ import "github.com/drover-io/drover/state/feature"
 // node that lacks the space for another one. An index of -1 stands for any of the group's allocations.
 //
 // From level 6 on, system jobs and groups that keep data may, because they cannot simply run elsewhere. So may a
-// service with the default size, which is only nominal, if the node has lost the space that the predecessor had.
+// service with the default size, which is only nominal, if the node has lost the space that the predecessor had. A
+// service that reserves nothing needs no predecessor, unless the disk is full.
 func (s *Snapshot) InheritsDisk(j *Job, g *TaskGroup, index int, nodeID string) bool {
+	if j.Type == JobTypeService && g.EphemeralDisk.SizeMB == 0 && s.meta.Level >= feature.UnreservedDisk {
+		if n := s.Node(nodeID); n != nil && n.Resources.DiskMB > 0 {
+			return true
+		}
+	}
+
 	tiedToNode := j.Type == JobTypeSystem || g.KeepsData()
 	nominal := j.Type == JobTypeService && g.EphemeralDisk.SizeMB == DefaultDiskMB
 	if s.meta.Level < feature.NodeDisk || !(tiedToNode || nominal) {

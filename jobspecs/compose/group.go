@@ -62,6 +62,7 @@ func (c *converter) group(g *group, b *body) {
 	}
 	c.update(g, b.Block("update"))
 	c.reschedule(g, b)
+	c.disk(g, b)
 	g.network(b)
 	c.volumeBlocks(g, b)
 	for _, s := range g.services {

@@ -9,11 +9,12 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/jobspecs/internal/hclgen"
+	"github.com/drover-io/drover/state"
 )
 
 const (
-	defaultMemory = 128 << 20 // reserved for a service with neither a limit nor a reservation
-	minMemory     = 10 << 20
+	defaultMemory = 128 << 20 // see keepsDefaults
+	minMemory     = state.LeastMemoryMB << 20
 
 	defaultCPUPeriod = 100_000 // microseconds
 	maxCPUPeriod     = 1_000_000
@@ -21,19 +22,55 @@ const (
 )
 
 // memory returns a service's memory limit, or 0 if it has none, and the memory that the scheduler reserves for it.
-func memory(s *service) (limit, reservation int64) {
+func memory(s *service, withDefaults bool) (limit, reservation int64) {
 	limits, reserved := resourcesOf(s)
 	limit = max(0, int64(cmp.Or(limits.MemoryBytes, s.MemLimit)))
-	reservation = cmp.Or(int64(reserved.MemoryBytes), int64(s.MemReservation), limit, defaultMemory)
+	reservation = cmp.Or(int64(reserved.MemoryBytes), int64(s.MemReservation))
+	if withDefaults {
+		reservation = cmp.Or(reservation, limit, defaultMemory)
+	}
+
 	if limit > 0 {
 		reservation = min(reservation, limit)
 	}
 	return limit, max(reservation, minMemory)
 }
 
+// keepsDefaults reports whether a group reserves what its file does not ask for: its memory limits or 128 MiB, and a
+// job's default CPU and disk. Version 0.7.0 did that, and dropping them restarts the group. So they stay until its
+// memory is edited, or it does not run.
+func (c *converter) keepsDefaults(g *group) bool {
+	stored := c.in.Stored
+	if c.in.Unguarded { // its leader would refuse a group without a disk reservation
+		return true
+	}
+	if stored == nil || stored.Stop || (stored.Blocked != nil && stored.Blocked.Groups[g.name] > 0) {
+		return false
+	}
+
+	before := stored.Group(g.name)
+	if before == nil || before.EphemeralDisk.SizeMB != state.DefaultDiskMB {
+		return false
+	}
+
+	isEdited := func(s *service) bool {
+		_, reservation := memory(s, true)
+		t := before.Task(s.Name)
+		return t == nil || int64(t.Resources.MemoryMB) != (reservation-1)>>20+1
+	}
+	return !slices.ContainsFunc(g.services, isEdited)
+}
+
+// disk writes the group's disk reservation.
+func (c *converter) disk(g *group, b *body) {
+	if !c.keepsDefaults(g) {
+		b.Block("ephemeral_disk").Set("size", 0, "neither reserved nor limited")
+	}
+}
+
 // memoryLimit writes the container's memory limit, unless it equals the reservation.
-func memoryLimit(s *service, config *body) {
-	switch limit, reservation := memory(s); {
+func (c *converter) memoryLimit(g *group, s *service, config *body) {
+	switch limit, reservation := memory(s, c.keepsDefaults(g)); {
 	case limit == 0:
 		config.Set("memory_hard_limit", -1, "no limit")
 	case limit > reservation:
@@ -71,13 +108,17 @@ func resourcesOf(s *service) (limits, reserved types.Resource) {
 	return limits, reserved
 }
 
-// resources writes what the scheduler reserves for the task.
-func (c *converter) resources(s *service, b *body) {
+// resources writes what the scheduler reserves for the task: what the file reserves, or else the least that it can.
+func (c *converter) resources(g *group, s *service, b *body) {
 	_, reserved := resourcesOf(s)
+	withDefaults := c.keepsDefaults(g)
 	if cores := float64(reserved.NanoCPUs); cores > 0 {
 		b.Set("cpu", fmt.Sprintf("%dm", max(1, int(math.Round(cores*1000)))))
+	} else if !withDefaults {
+		b.Set("cpu", state.LeastCPU)
 	}
-	_, reservation := memory(s)
+
+	_, reservation := memory(s, withDefaults)
 	b.Set("memory", hclgen.Mebibytes(reservation))
 
 	for _, d := range reserved.Devices {

@@ -40,7 +40,7 @@ func (c *converter) task(g *group, s *service, b *body) {
 	b.SetMap("env", c.env(s))
 	c.taskMounts(s, b)
 	g.supervision(s, b)
-	c.resources(s, b.Block("resources"))
+	c.resources(g, s, b.Block("resources"))
 	c.logs(s, b)
 }
 
@@ -114,7 +114,7 @@ func (c *converter) config(g *group, s *service, b *body) {
 	s.check.writeOptions(b)
 	b.Set("mount_task_dirs", false) // they would hide the image's /local and /secrets
 	c.privileges(s, b)
-	c.limits(s, b)
+	c.limits(g, s, b)
 	c.devices(s, b)
 	c.tmpfs(s, b)
 }
@@ -147,8 +147,8 @@ func (c *converter) command(s *service, b *body) {
 }
 
 // limits writes the container's kernel limits, other than those in the resources block.
-func (c *converter) limits(s *service, b *body) {
-	memoryLimit(s, b)
+func (c *converter) limits(g *group, s *service, b *body) {
+	c.memoryLimit(g, s, b)
 	c.cpuLimit(s, b)
 	if s.ShmSize > 0 {
 		b.Set("shm_size", exactSize(int64(s.ShmSize)))

@@ -150,5 +150,6 @@ const (
 	SourcePauses      = 8 // a revert pauses a Git source, and so does a first commit that changes what runs
 	TimeoutFailures   = 8 // an allocation that exceeds max_run_duration has failed
 	UndoDelete        = 8 // a deleted volume can be adopted again for a week
+	UnreservedDisk    = 8 // a service without an ephemeral_disk fits a node that has promised all its space
 	VolumeConversion  = 8 // the leader converts directories, and stops and starts their jobs for that
 )
