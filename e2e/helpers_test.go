@@ -149,7 +149,8 @@ func nodeResources(n *testbed.Node) map[string]bool {
 		if name == "drover join" {
 			name = "drover up" // the same agent after a restart
 		}
-		if name != "drover edge" && name != "drover tunnel" { // they start on demand, and keep running
+		// These start on demand, and keep running. The holder does so while a job waits for a replacement.
+		if name != "drover edge" && name != "drover tunnel" && name != "drover holder" {
 			out["process "+name] = true
 		}
 	}

@@ -100,7 +100,6 @@ func closedPortsOf(table *state.NetTable) state.NetClosedPorts {
 // addClosedPorts adds the closed ports of this node, and diverts the connections of local pods to those of other nodes.
 // n.mu must be held.
 func (n *Network) addClosedPorts(d *desiredState) error {
-	n.closed = n.closedPorts()
 	d.closePorts(n.cfg, n.table, n.closed)
 
 	pods := closedPortsOf(n.table).Pods

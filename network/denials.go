@@ -262,11 +262,12 @@ func (d *desiredState) denialElements(table *state.NetTable) map[string][]setKey
 			at := newHostPort(ip, int(port))
 			key := setKey(at.bytes())
 			_, failsOver := slices.BinarySearch(d.sets[setFailover], key)
+			_, tcpOnly := slices.BinarySearch(d.sets[setTCPOnly], key)
 
 			for _, protocol := range []string{"tcp", "udp"} {
 				_, mapped := d.translations[translationKey{mapPortsPrefix + protocol, at}]
-				_, ofHost := slices.BinarySearch(d.sets[setHostPrefix+protocol], key)
-				if (mapped || failsOver || d.services[at].slots != nil) && !ofHost {
+				balanced := d.services[at].slots != nil && (protocol == "tcp" || !tcpOnly)
+				if mapped || balanced || (failsOver && protocol == "tcp") {
 					all[setPublishedPrefix+protocol] = append(all[setPublishedPrefix+protocol], key)
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/drover-io/drover/network/portholder"
 	"github.com/drover-io/drover/state"
 )
 
@@ -77,10 +78,9 @@ func (d *desiredState) addService(cfg Config, table *state.NetTable, s state.Net
 	for _, p := range s.TCP {
 		declares := func(e *state.Endpoint) bool { return e.ServesPort(p) }
 		if b := serviceBackends(cfg, table, &s, declares, hosts); len(b.slots) > 0 {
-			d.redirect(cfg, cfg.HostIP, p.Port, b)
 			d.addRelayed(cfg, b)
-			for _, a := range d.floatingIPs {
-				d.redirect(cfg, a, p.Port, b)
+			for _, a := range append(cfg.withLocalhost(cfg.HostIP), d.floatingIPs...) {
+				d.addRoute(cfg, a, p.Port, b)
 			}
 		}
 	}
@@ -147,20 +147,45 @@ func nearestBackends(
 	return b
 }
 
-// publish forwards a pod's published ports to the pod, overriding any other use of them. Ports on the node's address
-// are also published on its loopback, where users tend to test them, and for other sites on its address in the pod
-// network.
+// publish forwards a pod's published ports to the pod, overriding any other use of them. For other sites, those on the
+// node's address are also published on its address in the pod network.
 func (d *desiredState) publish(cfg Config, p Pod) {
+	named := map[portholder.Endpoint]bool{}
 	for _, port := range p.Ports {
-		ip := cfg.publishedAt(port)
-		to := newHostPort(cfg.podAddr(p.Slot), port.To)
-		for _, a := range d.claimPort(cfg, ip, port.HostPort) {
-			d.forward(port.Protocol, newHostPort(a, port.HostPort), to)
+		for _, protocol := range protocolsOf(port) {
+			named[endpoint(protocol, cfg.publishedAt(port), port.HostPort)] = true
 		}
-		if cfg.policy.sites && ip == cfg.HostIP {
+	}
+
+	for _, port := range p.Ports {
+		own, to := cfg.publishedAt(port), newHostPort(cfg.podAddr(p.Slot), port.To)
+		for _, ip := range cfg.addressesOf(p, port) {
+			protocols := slices.DeleteFunc(protocolsOf(port), func(protocol string) bool {
+				e := endpoint(protocol, ip, port.HostPort)
+				return cfg.ports.denied[e] != 0 || (ip != own && named[e]) // another port of the pod has the address
+			})
+			d.publishAt(protocols, ip, port.HostPort, to)
+		}
+		if cfg.policy.sites && own == cfg.HostIP {
 			d.forward(port.Protocol, newHostPort(cfg.podAddr(0), port.HostPort), to)
 		}
 	}
+}
+
+// publishAt forwards a port at one of the node's addresses for the given protocols.
+func (d *desiredState) publishAt(protocols []string, ip netip.Addr, port int, to hostPort) {
+	if len(protocols) == 0 {
+		return
+	}
+
+	from, protocol := newHostPort(ip, port), protocols[0]
+	if len(protocols) > 1 {
+		protocol = ""
+		isSame := func(k setKey) bool { return k == setKey(from.bytes()) }
+		d.sets[setTCPOnly] = slices.DeleteFunc(d.sets[setTCPOnly], isSame)
+	}
+	d.redirected[from.port] = append(d.redirected[from.port], ip)
+	d.forward(protocol, from, to)
 }
 
 // publishedAt returns the node's address at which a port is published.
@@ -169,22 +194,17 @@ func (c Config) publishedAt(port state.AllocPort) netip.Addr {
 	if err != nil || !ip.Unmap().Is4() {
 		return c.HostIP
 	}
-	return ip
+	return ip.Unmap()
 }
 
-// redirect forwards a port of the node to the given backends.
-func (d *desiredState) redirect(cfg Config, ip netip.Addr, port int, to backends) {
-	for _, a := range d.claimPort(cfg, ip, port) {
-		d.services[newHostPort(a, port)] = to
+// addRoute forwards the port of a TCP route at one of the node's addresses, unless something else has it there.
+func (d *desiredState) addRoute(cfg Config, ip netip.Addr, port int, to backends) {
+	if !cfg.servesRouteAt(ip, port) {
+		return
 	}
-}
 
-// claimPort records that a port of the node is redirected, and returns the addresses to redirect it on.
-func (d *desiredState) claimPort(cfg Config, ip netip.Addr, port int) []netip.Addr {
-	addrs := []netip.Addr{ip.Unmap()}
-	if ip == cfg.HostIP {
-		addrs = append(addrs, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
-	}
-	d.redirected[uint16(port)] = append(d.redirected[uint16(port)], addrs...)
-	return addrs
+	from := newHostPort(ip, port)
+	d.services[from] = to
+	d.sets[setTCPOnly] = append(d.sets[setTCPOnly], setKey(from.bytes()))
+	d.redirected[from.port] = append(d.redirected[from.port], ip)
 }

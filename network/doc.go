@@ -16,7 +16,8 @@
 //	netnode         polls that table on a node, and passes it to this package and to the edge
 //	edge            is the unprivileged process that serves DNS, and runs the ingress and the gateway of regions
 //	tunnel          is the unprivileged process that encrypts the pod network if the kernel lacks WireGuard
-//	daemon          starts and finds those two processes, which outlive the agent
+//	portholder      binds the published ports, and is the unprivileged process that keeps them bound
+//	daemon          starts and finds those three processes, which outlive the agent
 //	nft             is a netlink client for nftables and conntrack
 //	reach           decides which paths and routes a node probes, and which have failed
 //	podprobe        tests the network from inside allocations, for `drover doctor`

@@ -60,6 +60,9 @@ func (d *desiredState) divert(cfg Config, table *state.NetTable, p state.Isolate
 		}
 		if n := table.Node(p.Node); n != nil && (published.Addr() == n.HostIP || published.Addr() == n.Public) {
 			add(n.Public, published)
+			if !table.Remote(p.Node) {
+				add(n.Holds, published)
+			}
 		}
 	}
 }

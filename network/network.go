@@ -21,6 +21,7 @@ import (
 
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/network/portholder"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/state/site"
 )
@@ -31,6 +32,7 @@ type Config struct {
 	Number int          // selects this node's subnet of the range
 	HostIP netip.Addr   // the address that other nodes connect to and that ports are published on
 	MTU    int          // the MTU of the link that has HostIP
+	Bound  bool         // the agent is bound to one address, so Pod.AllAddresses has no effect
 	Routed bool         // the underlying network routes pod addresses, so there is no overlay
 	// KeyFile holds the node's WireGuard private key, which is generated if it is missing. Traffic to pods on other
 	// nodes is encrypted with it.
@@ -51,9 +53,10 @@ type Config struct {
 	// ClosedPorts returns the ports of all allocations, with or without a pod, that accept only the cluster. It may
 	// be nil.
 	ClosedPorts func(*state.NetTable) []state.AllocPort
-	// Reserved reports whether a port belongs to another program, even while that does not listen. Such a port is not
-	// published. ReservationsChanged must be called when the result changes. It may be nil.
-	Reserved func(protocol string, addr netip.AddrPort) bool
+	// Holder keeps other programs from taking the ports that are forwarded. If it is nil, all of them are forwarded.
+	Holder *portholder.Holder
+	// HostNetworkPorts returns the ports that tasks may listen on in the node's network. It may be nil.
+	HostNetworkPorts func() []int
 	// RecordForwarding is called before IP forwarding is turned on. It may be nil.
 	RecordForwarding func() error
 	// OwnsForwarding reports whether IP forwarding is on only for the pod network, and returns what ForeignLinks
@@ -67,6 +70,7 @@ type Config struct {
 	policy            policy
 	awaitsUpgrade     bool                    // see awaitsUpgrade
 	silent            map[netip.AddrPort]bool // see Network.withSilent
+	ports             portPolicy              // see Network.holdPorts
 	testWireguardLink string                  // overrides the name of the WireGuard link in tests
 }
 
@@ -75,6 +79,8 @@ type Pod struct {
 	AllocID string
 	Slot    int               // determines the address; see state.PodAddr
 	Ports   []state.AllocPort // published: HostIP:HostPort is forwarded to port To of the pod
+	// AllAddresses has the labels of the ports that are also published on the node's other addresses.
+	AllAddresses map[string]bool
 
 	Upstreams []Upstream     // the services that the pod reaches through localhost
 	Callers   *state.Callers // the network policy, which never blocks nodes; nil allows all callers
@@ -107,11 +113,10 @@ type Network struct {
 	loopbacks  map[string]loopbackAttempt // by allocation ID
 	changed    chan struct{}              // wakes Run; capacity 1
 
-	redirected map[uint16][]netip.Addr // as of the last sync; replaced, never modified
-	listeners  []listener              // the host processes on those ports
-	busy       []string
-	closed     []state.AllocPort // as of the last sync
-	hostPorts  hostPorts
+	held      heldPorts
+	closed    []state.AllocPort // as of the last sync
+	hostPorts hostPorts
+	failover  edgeSocket
 
 	dial        func(ctx context.Context, addr string) (net.Conn, error) // probes an endpoint
 	suspects    map[netip.AddrPort]*suspect
@@ -134,6 +139,7 @@ func Open(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, table: cmp.Or(cfg.Table, &state.NetTable{Range: cfg.Range}), pods: map[string]Pod{},
 		loopbacks: map[string]loopbackAttempt{}, changed: make(chan struct{}, 1), hostPorts: hostPorts{}}
 	n.dial, n.suspects = DialHalfOpen, map[netip.AddrPort]*suspect{}
+	n.held.ended = map[int]endedPort{}
 	n.table = n.table.SeenFrom(cfg.Number)
 	n.cfg.policy = policyOf(n.table, cfg.Number)
 	n.cfg.awaitsUpgrade = awaitsUpgrade(cfg.Table, n.cfg.policy)
@@ -239,7 +245,7 @@ func (n *Network) Run(ctx context.Context) {
 	probing.Go(func() { n.checkPort(ctx) })
 	probing.Go(func() { n.sweepConnections(ctx) })
 	probing.Go(func() { n.keepFollowingFirewall(ctx) })
-	poll := time.NewTimer(listenerPollInterval)
+	poll := time.NewTimer(suspectPollInterval)
 	defer poll.Stop()
 	inspect := time.NewTimer(0)
 	defer inspect.Stop()
@@ -252,11 +258,9 @@ func (n *Network) Run(ctx context.Context) {
 			inspect.Reset(pause.Align(n.inspect(ctx)))
 			continue
 		case <-poll.C:
-			poll.Reset(pause.Align(listenerPollInterval))
+			poll.Reset(pause.Align(suspectPollInterval))
 			n.watchSuspects(ctx, &probing)
-			if n.syncFailed() || !n.listenersChanged() {
-				continue
-			}
+			continue
 		}
 		n.mu.Lock()
 		err := n.sync()
@@ -314,6 +318,7 @@ func (n *Network) unregisterPod(allocID string) error {
 	pod, found := n.pods[allocID]
 	delete(n.pods, allocID)
 	delete(n.loopbacks, allocID)
+	n.noteEnded(pod)
 	if err := n.sync(); err != nil {
 		return err
 	}
@@ -336,8 +341,14 @@ func (n *Network) sync() (err error) {
 	if err := n.syncPeerRoutes(); err != nil {
 		return err
 	}
-	cfg := n.withSilent()
-	desired := computeDesired(cfg, n.table, n.localPods())
+
+	cfg, pods := n.withSilent(), n.localPods()
+	n.closed = n.closedPorts()
+	if cfg.ports, err = n.holdPorts(pods); err != nil {
+		return err
+	}
+
+	desired := computeDesired(cfg, n.table, pods)
 	n.hostPorts.update(n.table, time.Now())
 	desired.addHostPorts(n.cfg, n.hostPorts)
 	if !n.cfg.isPublic(n.table) {
@@ -349,22 +360,12 @@ func (n *Network) sync() (err error) {
 	if err := n.addIsolation(&desired); err != nil {
 		return err
 	}
-	listeners, err := hostListeners(desired.redirected)
-	if err != nil {
-		return err
-	}
-	desired.requireEdge(listeners)
-	busy := desired.exemptHostPorts(n.cfg, slices.Concat(listeners, n.absentListeners()))
+	n.requireEdge(&desired)
+
 	n.prepareFirewall(&desired)
 	if err := n.ruleset.apply(desired); err != nil {
 		return err
 	}
-	if !slices.Equal(busy, n.busy) && n.cfg.Busy != nil {
-		n.cfg.Busy()
-	}
-	n.redirected = desired.redirected
-	n.listeners = listeners
-	n.busy = busy
 	n.requestSweep()
 	return n.rebalanceAttempts(cfg, &desired)
 }

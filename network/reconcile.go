@@ -64,7 +64,7 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	if len(found) > 0 {
 		c = n.repairDrifts(ctx, found)
 	}
-	err = errors.Join(err, n.sweepErr, n.updateForwardGuard(o), n.reconcileRules(), n.remapDeadTunnels(time.Now()))
+	err = errors.Join(err, n.sweepErr, n.updateForwardGuard(o), n.reconcileRules(o), n.remapDeadTunnels(time.Now()))
 	if err != nil && c.Fault == "" {
 		c.Fault, c.Down = oneLine(err), n.rulesMissing()
 	}
@@ -77,7 +77,8 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	if c.Fault == "" {
 		c = n.routeCondition(o)
 	}
-	c.Fault = cmp.Or(c.Fault, n.ruleset.ownedTableFault(), n.ruleset.denials.fault(), n.loopbackFault())
+	c.Fault = cmp.Or(c.Fault, n.ruleset.ownedTableFault(), n.ruleset.denials.fault(), n.loopbackFault(),
+		n.holderFault())
 	n.publishCondition(c)
 	return next
 }
@@ -142,8 +143,8 @@ func (n *Network) repairDrifts(ctx context.Context, found []drift) (c Condition)
 }
 
 // reconcileRules rewrites the rules if there was an nftables transaction that watchRules has not handled, if the
-// last attempt to write them failed, if a host port has expired, or if an in-place update has closed a port.
-func (n *Network) reconcileRules() error {
+// last attempt to write them failed, if a host port has expired, or if the ports to forward have changed.
+func (n *Network) reconcileRules(o *observed) error {
 	foreign, err := n.ruleset.conn.ForeignCommits()
 	if err != nil {
 		return fmt.Errorf("read the generation of the nftables rules: %w", err)
@@ -161,7 +162,8 @@ func (n *Network) reconcileRules() error {
 		n.ruleset.denials.requestRead()
 	}
 
-	portsChanged := n.hostPorts.hasExpired(time.Now()) || !slices.Equal(n.closed, n.closedPorts())
+	portsChanged := n.hostPorts.hasExpired(time.Now()) || !slices.Equal(n.closed, n.closedPorts()) ||
+		n.heldPortsChanged() || n.addressesChanged(o) || n.failover.changed()
 	if n.syncErr != nil || n.ruleset.current == nil || portsChanged {
 		return n.sync()
 	}
@@ -195,10 +197,3 @@ func abbreviatedList(parts []string) string {
 }
 
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
-
-// syncFailed reports whether the last sync failed. Inspections retry it.
-func (n *Network) syncFailed() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.syncErr != nil
-}

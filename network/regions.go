@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/network/hostports"
 	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )
@@ -30,7 +31,7 @@ func (r regionRules) byChain(c Config) map[string][]nft.Rule {
 		toEdge := nft.Join(nft.In(nft.Destination, netip.PrefixFrom(edge, 32)), tcp, nft.To(state.DefaultGatewayPort))
 		fromEdge := nft.Join(nft.In(nft.Source, netip.PrefixFrom(edge, 32)),
 			tcp, nft.SourcePort(state.DefaultGatewayPort))
-		failsOver := nft.Join(tcp, nft.KnownPort(setFailover, nft.Destination), nft.NotTo(setHostTCP))
+		failsOver := nft.Join(tcp, nft.KnownPort(setFailover, nft.Destination))
 		fromPod := nft.Join(failsOver, nft.In(nft.Source, state.PodPrefix(c.Range, c.Number)))
 		toIngressPort := nft.Join(failsOver, nft.NotIn(nft.Destination, c.Range))
 		tunnel := nft.LeadTo(netip.AddrPortFrom(edge, state.DefaultGatewayPort))
@@ -90,7 +91,9 @@ func (d *desiredState) ingressAddrs(cfg Config, s *state.NetService, f *state.Ne
 			continue
 		}
 		for _, ip := range append([]netip.Addr{cfg.HostIP}, d.floatingIPs...) {
-			all = append(all, newHostPort(ip, p.Port))
+			if cfg.servesRouteAt(ip, p.Port) {
+				all = append(all, newHostPort(ip, p.Port))
+			}
 		}
 	}
 	return all
@@ -101,10 +104,6 @@ func (d *desiredState) ingressAddrs(cfg Config, s *state.NetService, f *state.Ne
 func (d *desiredState) addFailover(cfg Config, table *state.NetTable, port state.ServicePort, to hostPort, pods []Pod) {
 	if b := d.services[to]; b.slots != nil && !b.unreachable {
 		return
-	}
-
-	if d.redirected[state.DefaultGatewayPort] == nil {
-		d.redirected[state.DefaultGatewayPort] = []netip.Addr{} // watches the port's listeners, for requireEdge
 	}
 
 	d.sets[setFailover] = append(d.sets[setFailover], setKey(to.bytes()))
@@ -130,11 +129,24 @@ func (d *desiredState) addFailover(cfg Config, table *state.NetTable, port state
 	}
 }
 
+// edgeSocket is the state of the socket that accepts failover connections, as of the last sync.
+type edgeSocket struct{ needed, open bool }
+
+// changed reports whether the edge has opened or lost the socket while a service fails over.
+func (s edgeSocket) changed() bool { return s.needed && s.open != edgeAcceptsFailovers() }
+
+func edgeAcceptsFailovers() bool {
+	edge := netip.MustParseAddr(state.ResolverAddr)
+	port := hostports.Port{Number: state.DefaultGatewayPort, Protocol: state.PortTCP}
+	sockets, _ := hostports.Blocking([]hostports.Port{port}, edge) // an unknown listener is not trusted
+	return slices.ContainsFunc(sockets, func(s hostports.Socket) bool { return s.Addr == edge })
+}
+
 // requireEdge removes the failovers unless the edge has its socket. Their connections would otherwise reach a host
-// process that has taken the port on all addresses.
-func (d *desiredState) requireEdge(listeners []listener) {
-	edge := listener{"tcp", netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), state.DefaultGatewayPort)}
-	if !slices.Contains(listeners, edge) {
+// process that has taken the port on all addresses. n.mu must be held.
+func (n *Network) requireEdge(d *desiredState) {
+	needed := len(d.sets[setFailover]) > 0
+	if n.failover = (edgeSocket{needed, needed && edgeAcceptsFailovers()}); !n.failover.open {
 		delete(d.sets, setFailover)
 	}
 }

@@ -34,8 +34,7 @@ func sets() []nft.Set {
 		{Name: mapTCPPorts, KeyType: addressAndPort, KeySize: 8, ValueType: addressAndPort, ValueSize: 8},
 		{Name: mapUDPPorts, KeyType: addressAndPort, KeySize: 8, ValueType: addressAndPort, ValueSize: 8},
 		{Name: setPods, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
-		{Name: setHostTCP, KeyType: addressAndPort, KeySize: 8},
-		{Name: setHostUDP, KeyType: addressAndPort, KeySize: 8},
+		{Name: setTCPOnly, KeyType: addressAndPort, KeySize: 8},
 		{Name: setRelayed, KeyType: addressAndPort, KeySize: 8},
 		{Name: setDiverted, KeyType: addressAndPort, KeySize: 8},
 		{Name: setNodes, KeyType: nft.TypeAddress, KeySize: 4},
@@ -147,10 +146,10 @@ func (c Config) dnatRules() []nft.Rule {
 		nft.Join(notFromPod, tcp, nft.KnownPort(setDiverted, nft.Destination), nft.Return),
 		nft.Join(notFromPod, udp, nft.KnownPort(setDiverted, nft.Destination), nft.Return),
 		nft.MapAddress(mapReplicas),
-		nft.Join(tcp, nft.NotTo(setHostTCP), nft.MapPort(mapTCPPorts)),
-		nft.Join(udp, nft.NotTo(setHostUDP), nft.MapPort(mapUDPPorts)),
-		nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
-		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services")),
+		nft.Join(tcp, nft.MapPort(mapTCPPorts)),
+		nft.Join(udp, nft.MapPort(mapUDPPorts)),
+		nft.Join(tcp, nft.Ask("services")),
+		nft.Join(udp, nft.NotTo(setTCPOnly), nft.Ask("services")),
 	}
 }
 

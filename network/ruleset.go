@@ -255,7 +255,7 @@ func (d *elementDiff) diffSets(current, want map[string][]setKey) {
 // markChanged records a change of a set that decides where UDP flows go.
 func (d *elementDiff) markChanged(set string, m setKey) {
 	switch set {
-	case setHostUDP, mapUDPPorts:
+	case mapUDPPorts:
 		d.changed[decodeHostPort([]byte(m))] = true
 	case mapReplicas:
 		d.changed[hostPort{ip: [4]byte([]byte(m))}] = true

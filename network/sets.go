@@ -33,10 +33,8 @@ const (
 	// The local pods that may use them. An address paired with itself allows all pods.
 	setFailoverCallers = setFailover + "-callers"
 
-	// The node's addresses and ports that are not redirected because a host process listens on them.
-	setHostPrefix = "host-"
-	setHostTCP    = setHostPrefix + "tcp"
-	setHostUDP    = setHostPrefix + "udp"
+	// The node's addresses and ports of TCP routes, whose UDP packets are not translated.
+	setTCPOnly = "tcp-only"
 )
 
 // setKey is an element of an nftables set in the kernel's encoding: one or two addresses, which a port may

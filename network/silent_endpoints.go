@@ -62,6 +62,9 @@ type suspect struct {
 	reserve  string // the namespace whose reservedProbes it uses, if any
 }
 
+// suspectPollInterval is how often watchSuspects runs.
+const suspectPollInterval = 250 * time.Millisecond
+
 // watchSuspects starts to probe the endpoints that the rules have recorded.
 func (n *Network) watchSuspects(ctx context.Context, probing *sync.WaitGroup) {
 	n.mu.Lock()

@@ -76,9 +76,6 @@ func (d *desiredState) translate(set string, from, to hostPort) {
 func (d *desiredState) isStale(f nft.Flow, changed map[hostPort]bool) bool {
 	original := newHostPort(f.Asked.Addr(), int(f.Asked.Port()))
 	backend := newHostPort(f.Answered.Addr(), int(f.Answered.Port()))
-	if _, host := slices.BinarySearch(d.sets[setHostUDP], setKey(original.bytes())); host {
-		return backend != original
-	}
 	if replica := (hostPort{ip: original.ip}); changed[replica] {
 		return backend.ip != d.translations[translationKey{mapReplicas, replica}].ip
 	}

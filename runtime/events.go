@@ -113,8 +113,17 @@ func (t *task) exitEvent(x Exit) state.TaskEvent {
 	if at.IsZero() {
 		at = time.Now()
 	}
+
+	message := exitMessage(x, t.explainOOMKill(x))
+	failed := x.Code != 0 && x.Signal == 0 && !x.OOM && !x.Unknown
+	if explain := t.a.r.cfg.ExplainExit; failed && explain != nil {
+		if reason := explain(t.a.stepInput(t.a.record())); reason != "" {
+			message += "; " + reason
+		}
+	}
+
 	return state.TaskEvent{
-		Type: EventTerminated, Time: at.UnixNano(), Message: exitMessage(x, t.explainOOMKill(x)),
+		Type: EventTerminated, Time: at.UnixNano(), Message: message,
 		ExitCode: x.Code, Signal: x.Signal, OOM: x.OOM, Unknown: x.Unknown,
 	}
 }

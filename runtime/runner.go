@@ -49,6 +49,8 @@ type Config struct {
 	// returns the cluster's feature level. Both may be nil. See writeWatch.
 	Silent func(StepInput) bool
 	Level  func() int
+	// ExplainExit returns what on the node may have made a task of an allocation fail, or "". It may be nil.
+	ExplainExit func(StepInput) string
 	// Address returns the IP address of an allocation that has its own. It may be nil.
 	Address func(*state.Alloc) string
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/wording"
 )
 
 // Owners returns the HostOwners of the snapshot.
@@ -104,7 +106,10 @@ func (r *Routing) busyPortNotes(route *IngressRoute) []string {
 	if len(names) == 0 {
 		return nil
 	}
-	return []string{"a host process listens on the port on " + strings.Join(names, ", ")}
+
+	handover := wording.InlineCommand(fmt.Sprintf("ingress take-port %d --node", route.TCP), "", names[0])
+	return []string{fmt.Sprintf("a host process listens on the port on %s, or had it first; to replace it, disable it "+
+		"and run %s", strings.Join(names, ", "), handover)}
 }
 
 // IngressWarnings returns warnings about traffic that a job would lose to other jobs or take from them.

@@ -242,7 +242,6 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.historyLoop(ctx) })
 	if c.cfg.Simulated == nil {
 		g.Go(func() error { return c.daemonLoop(ctx) })
-		g.Go(func() error { return c.listenerLoop(ctx) })
 	}
 	if c.pods != nil {
 		g.Go(func() error { return c.pods.Run(ctx) })

@@ -14,11 +14,12 @@ import (
 // LatestFingerprint returns what the node last found out about itself. The caller must not modify it.
 func (c *Client) LatestFingerprint() *state.Node { return c.current() }
 
-// RedirectedPorts returns the ports that the node forwards to allocations without a socket: published ports, and those
+// RedirectedPorts returns the ports that the node forwards to allocations without listening: published ports, and those
 // of TCP routes.
 func (c *Client) RedirectedPorts() (all []hostports.Exposure) {
 	for _, a := range c.runner.Assigned() {
 		closed := c.NetTable().ClosedPorts(a.Job, a.Alloc, c.current())
+		onAll := a.Job.AllAddressPorts(a.TaskGroup)
 		for _, p := range a.Ports {
 			addr, err := netip.ParseAddr(p.HostIP)
 			if err != nil || p.HostPort == 0 || p.AllocIP == "" { // a task on the host network has its own socket
@@ -28,6 +29,8 @@ func (c *Client) RedirectedPorts() (all []hostports.Exposure) {
 			owner := "published port"
 			if slices.Contains(closed, p) {
 				owner = "for the cluster only"
+			} else if onAll[p.Label] && !c.isBound() {
+				addr = netip.IPv4Unspecified()
 			}
 			for _, protocol := range []string{"tcp", "udp"} {
 				if p.Protocol == "" || p.Protocol == protocol {

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +24,13 @@ func (c *Client) agentPorts() (ports []int) {
 	}
 	slices.Sort(ports)
 	return slices.Compact(ports)
+}
+
+// isBound reports whether an operator has restricted the agent to one address. Ports without a host network then stay
+// at the node's address, because the others may be public.
+func (c *Client) isBound() bool {
+	addr, err := netip.ParseAddr(c.cfg.BindAddr)
+	return err == nil && !addr.IsUnspecified()
 }
 
 // describePorts records the agent's ports in the node's attributes, so that the scheduler does not give them to jobs.
@@ -61,6 +69,7 @@ func (c *Client) TakePorts(numbers []int) (taken []api.TakenPort, err error) {
 	}
 
 	released, err := c.pods.TakePorts(c.edge, numbers)
+	c.LookAgain() // the node's attributes still list the program's ports
 	if errors.Is(err, hostports.ErrInUse) {
 		return nil, api.NewError(api.CodeConflict, "stop and disable that program, and run the command again",
 			"%s of node %s", err, c.cfg.Name)

@@ -23,6 +23,7 @@ func (c *Client) openPods() *netnode.Pods {
 		NodeID:           c.cfg.NodeID,
 		DataDir:          c.cfg.DataDir,
 		HostIP:           c.cfg.HostIP,
+		Bound:            c.isBound(),
 		Routed:           c.cfg.Network.Transport == config.TransportRouted,
 		AgentPorts:       c.agentPorts(),
 		KeepWiderRoutes:  c.cfg.Network.AllowOverlap,

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/redact"
+	"github.com/drover-io/drover/network/netnode"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -53,6 +54,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	if c.cfg.Simulated == nil { // simulated nodes have no processes
 		cfg.Download, cfg.LocalFiles = artifacts.NewBudget().Get, c.localFiles()
 		cfg.Uptime = watchdog.Now
+		cfg.ExplainExit = netnode.ExplainExit
 		cfg.TaskAPI = true
 		cfg.WatchLogs = true
 		cfg.Disk = c.diskConfig()
@@ -92,7 +94,6 @@ func (c *Client) localFiles() *runtime.LocalFiles {
 func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 	steps := append(c.volumes.StickyDiskSteps(in), c.catalogSteps(in.Alloc)...)
 	if c.pods != nil {
-		steps = append(steps, c.pods.StaticPortSteps(in, c.cfg.Name)...)
 		steps = append(steps, c.pods.ClosedPortSteps(in)...)
 		steps = append(steps, c.pods.Steps(in)...)
 	} else if c.cfg.Simulated != nil && in.Alloc.Slot > 0 {
@@ -100,6 +101,9 @@ func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 	}
 	if c.edge != nil {
 		steps = append(steps, c.edge.Steps(in)...)
+	}
+	if c.pods != nil {
+		steps = append(steps, c.pods.HeldPortSteps(in)...)
 	}
 	return steps
 }

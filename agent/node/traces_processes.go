@@ -18,6 +18,8 @@ import (
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/network/daemon"
 	"github.com/drover-io/drover/network/edge"
+	"github.com/drover-io/drover/network/hostports"
+	"github.com/drover-io/drover/network/portholder"
 	"github.com/drover-io/drover/network/tunnel"
 	"github.com/drover-io/drover/runtime"
 )
@@ -27,6 +29,7 @@ const (
 	roleAgent      = "agent"
 	roleEdge       = "drover-edge"
 	roleTunnel     = "drover-tunnel"
+	roleHolder     = "drover-holder"
 	roleContainerd = "containerd"
 	roleInit       = "exec-init"
 )
@@ -60,7 +63,7 @@ func identify(pid int, hasLocks bool) (roles []process) {
 	}
 	switch args := nulSeparated(dir + "/cmdline"); {
 	case len(args) < 3:
-	case args[0] == "drover" && (args[1] == edge.Command || args[1] == tunnel.Command):
+	case args[0] == "drover" && slices.Contains([]string{edge.Command, tunnel.Command, portholder.Command}, args[1]):
 		ownDir, _ := os.Readlink(fmt.Sprint(dir, "/fd/", daemon.DirFD)) // named after the subcommand
 		if data, ok := strings.CutSuffix(strings.TrimSuffix(ownDir, " (deleted)"), "/"+args[1]); ok {
 			return []process{{pid: pid, role: "drover-" + args[1], dataDir: data}}
@@ -87,7 +90,8 @@ func trusted(dir string) bool {
 		return false
 	}
 	uid := info.Sys().(*syscall.Stat_t).Uid
-	return (int(uid) == os.Geteuid() || uid == edge.User || uid == tunnel.User) && sameFile(dir+"/root/run", "/run")
+	isOwnUser := int(uid) == os.Geteuid() || uid == edge.User || uid == tunnel.User || uid == hostports.HolderUser
+	return isOwnUser && sameFile(dir+"/root/run", "/run")
 }
 
 func identifyInit(pid int, environment []string) []process {
@@ -160,7 +164,7 @@ func (s *inventory) addProcesses(dataDir string, all []process) {
 				s.others = append(s.others, keptTrace(KindOtherAgent, p.dataDir,
 					"stop it, and run `"+wording.Command("uninstall --data-dir", "", p.dataDir)+"`"))
 			}
-		case p.role == roleEdge, p.role == roleTunnel:
+		case p.role == roleEdge, p.role == roleTunnel, p.role == roleHolder:
 			s.own = append(s.own, Trace{Kind: "daemon", Name: p.role, Remove: p.kill})
 		case p.role == roleInit && !recorded:
 			s.nodeID = cmp.Or(s.nodeID, p.nodeID)

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/fsfreeze"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/network/edge"
+	"github.com/drover-io/drover/network/portholder"
 	"github.com/drover-io/drover/network/tunnel"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
@@ -27,7 +28,7 @@ import (
 
 // minimizeDaemon keeps the memory of this process low, if it is one of those that run for as long as the node does.
 func minimizeDaemon() {
-	daemons := []string{"agent", "up", "join", "containerd", edge.Command, tunnel.Command}
+	daemons := []string{"agent", "up", "join", "containerd", edge.Command, tunnel.Command, portholder.Command}
 	if len(os.Args) > 1 && slices.Contains(daemons, os.Args[1]) {
 		go footprint.Minimize() // ends with the process
 	}
@@ -65,6 +66,8 @@ func runHelper() {
 		os.Exit(edge.Main(os.Args[2:]))
 	case tunnel.Command:
 		os.Exit(tunnel.Main())
+	case portholder.Command:
+		os.Exit(portholder.Main())
 	}
 }
 

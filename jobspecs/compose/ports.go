@@ -19,7 +19,7 @@ type port struct {
 	label       string // for an unpublished port, its number
 	number      int    // port on the node; 0 for a dynamic port
 	to          int    // port that the service listens on
-	hostNetwork string // host network or address that it is published on; empty for the node's address
+	hostNetwork string // host network or address that it is published on; empty for all addresses
 	published   bool
 	protocol    string // "tcp" or "udp"; empty for both
 	inferred    bool   // the service does not declare it, but another one refers to it

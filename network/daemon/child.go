@@ -1,13 +1,17 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/pause"
 )
 
 // The file descriptors that a process inherits from the agent.
@@ -16,6 +20,9 @@ const (
 	DirFD                // the directory of the control socket
 	ExtraFD              // the file that was passed to Config.Launch
 )
+
+// socketCheckInterval is how often AwaitInactive checks the socket file.
+const socketCheckInterval = time.Second
 
 // ErrNoAgent is returned by Inherit in a process that no agent has started.
 var ErrNoAgent = errors.New("the agent starts it automatically")
@@ -63,3 +70,17 @@ func Inherit(command string) (*Child, error) {
 
 // Orphaned reports whether the agent that has started the process has exited.
 func (c *Child) Orphaned() bool { return os.Getppid() != c.AgentPID }
+
+// AwaitInactive returns once the process has been replaced or removed, or can no longer be activated.
+func (c *Child) AwaitInactive() error {
+	for wasActive := false; ; {
+		_ = pause.Aligned(context.Background(), socketCheckInterval) // fails only with its context
+
+		orphaned := c.Orphaned() // read first, because the agent may activate the process and then die
+		active := c.Socket.Active()
+		if !active && (wasActive || orphaned) {
+			return c.Socket.InactiveReason()
+		}
+		wasActive = active
+	}
+}

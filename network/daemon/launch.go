@@ -2,10 +2,12 @@ package daemon
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/drover-io/drover/internal/atomicfile"
@@ -19,6 +21,23 @@ type Config struct {
 	Exe     string // the agent's binary
 	Dir     string // holds the control socket and the log; the process exits if it is removed
 	User    uint32 // the UID and GID to run as; 0 for the agent's own
+}
+
+// UserIfMapped returns uid, or 0 in a user namespace that lacks it. Root has no privileges on the machine there.
+func UserIfMapped(uid uint32) uint32 {
+	ranges, err := os.ReadFile("/proc/self/uid_map")
+	if err != nil { // the kernel has no user namespaces
+		return uid
+	}
+
+	for line := range strings.Lines(string(ranges)) {
+		var first, outside, count uint64
+		_, _ = fmt.Sscan(line, &first, &outside, &count) // the kernel writes numbers
+		if first <= uint64(uid) && uint64(uid) < first+count {
+			return uid
+		}
+	}
+	return 0
 }
 
 // OpenDir creates and opens the directory. The process's user must be able to stat the control socket in it. The

@@ -67,6 +67,7 @@ type Process struct {
 	listenFailures map[listenAddr]listenFailure
 	observedAt     time.Time // when other programs' sockets were last read
 	observeErr     error
+	ownErr         error
 }
 
 // New returns a Process. It does not start the edge.

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -99,6 +100,7 @@ func (p *Process) syncSockets() {
 			delete(p.listenFailures, addr)
 		}
 	}
+	p.ownPorts(view, wanted)
 	p.publishSockets(wanted, taken)
 }
 
@@ -121,8 +123,8 @@ func (p *Process) publishSockets(wanted []listenAddr, taken []int) {
 			s.ingressErr = fmt.Sprintf("an allocation is using port %d of an entry point: stop it", taken[0])
 		}
 		s.addIngressErr(p.cfg.describeReservations(reserved, wanted))
-		if p.observeErr != nil {
-			s.addIngressErr(p.observeErr.Error())
+		if err := cmp.Or(p.observeErr, p.ownErr); err != nil {
+			s.addIngressErr(err.Error())
 		}
 		s.otherAgent = false
 		if addrErr != nil {

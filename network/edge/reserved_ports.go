@@ -62,6 +62,21 @@ func (p *Process) observePorts(v View, wanted []listenAddr, now time.Time) {
 	p.observeErr = p.reserved.Observe(p.cfg.portsToObserve(v, wanted, p.sockets), now)
 }
 
+// ownPorts records the ports of the ingress, so that it gets them back from a program that starts earlier at boot.
+func (p *Process) ownPorts(v View, wanted []listenAddr) {
+	var held []hostports.Port
+	for addr := range p.sockets {
+		if p.cfg.isIngress(addr) {
+			held = append(held, addr.port())
+		}
+	}
+
+	p.ownErr = p.reserved.Own(hostports.Ingress, held, func(port hostports.Port) bool {
+		routesUnknown := v.Table == nil || v.Old
+		return routesUnknown || slices.ContainsFunc(wanted, func(a listenAddr) bool { return a.port() == port })
+	})
+}
+
 // mayOpen reports whether a missing socket should be opened now.
 func (p *Process) mayOpen(addr listenAddr, now time.Time) bool {
 	if p.sockets[addr] != nil || now.Before(p.listenFailures[addr].retryAt) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -76,6 +77,32 @@ func TestPortOfAnotherProgramNeedsAHandover(t *testing.T) {
 	if got := p.WebProblem(); got != "" {
 		t.Errorf("after the handover, the problem is %q", got)
 	}
+}
+
+// The test is not parallel for the same reason.
+func TestIngressGetsItsPortBackAfterABoot(t *testing.T) {
+	n := newNode(t, 63)
+	port := hostports.Port{Number: 80, Protocol: "tcp"}
+	if err := NewRegistry(n.cfg.Dir, n.cfg.Web).Own(hostports.Ingress, []hostports.Port{port}, nil); err != nil {
+		t.Fatal(err)
+	}
+
+	stopWebServer := n.startWebServer()
+	p, _ := n.startAgent(ingressTable(t))
+	n.waitFor("the other port is served", n.get("https"))
+	if got := p.WebProblem(); !strings.Contains(got, "is using port 80") {
+		t.Errorf("the problem is %q", got)
+	}
+
+	stopWebServer()
+	n.waitFor("the ingress serves the port", n.get("http"))
+	n.waitFor("both ports are recorded", func() error {
+		text, err := os.ReadFile(filepath.Join(n.cfg.Dir, reservationsDir, string(hostports.Ingress)))
+		if got := strings.Fields(string(text)); len(got) != 2 {
+			return errors.Join(err, fmt.Errorf("recorded: %v", got))
+		}
+		return nil
+	})
 }
 
 func TestSocketsOfARunningEdgeAreNotReserved(t *testing.T) {

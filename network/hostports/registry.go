@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -45,17 +44,20 @@ type Registry struct {
 	observed []Port               // the ports of the last call of Observe
 	own      map[string]bool      // the inodes of Drover's sockets, which need not be identified again
 	unowned  map[string]time.Time // since when each socket has had no visible process, by inode
+
+	owned        map[User]map[Port]bool // see Own
+	ownedUnsaved map[User]bool
 }
 
 // NewRegistry returns a Registry that is stored in dir. It ignores programs that do not block addr, the address of the
 // ingress, which is invalid for all addresses.
 func NewRegistry(dir string, addr netip.Addr) *Registry {
 	return &Registry{dir: dir, addr: addr, programs: map[Port]string{}, addrs: map[Port][]netip.Addr{},
-		unsaved: map[Port]bool{}}
+		unsaved: map[Port]bool{}, owned: map[User]map[Port]bool{}, ownedUnsaved: map[User]bool{}}
 }
 
-// Observe reserves those of the ports on which another program is listening. A reservation that cannot be saved
-// applies anyway, and the next call tries again.
+// Observe reserves those of the ports on which another program is listening, unless Drover had them first. A
+// reservation that cannot be saved applies anyway, and the next call tries again.
 func (r *Registry) Observe(ports []Port, now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -64,7 +66,8 @@ func (r *Registry) Observe(ports []Port, now time.Time) error {
 	}
 
 	r.observed = ports
-	unreserved := slices.DeleteFunc(slices.Clone(ports), func(p Port) bool { return r.programs[p] != "" })
+	hasOwner := func(p Port) bool { return r.programs[p] != "" || r.isOwned(p) }
+	unreserved := slices.DeleteFunc(slices.Clone(ports), hasOwner)
 	sockets, err := Blocking(unreserved, r.addr)
 	if err != nil {
 		return err
@@ -109,19 +112,16 @@ func (r *Registry) record(l Listener) {
 	}
 }
 
-// ObserveOnce is like Observe for the ports that an allocation is about to use at addr. It ignores a socket without a
+// Reserve is like Observe for sockets on the ports that the node is about to forward. It ignores a socket without a
 // visible process, which may be that of a task that is exiting.
-func (r *Registry) ObserveOnce(ports []Port, addr netip.Addr) error {
+func (r *Registry) Reserve(sockets []Socket) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.load(); err != nil {
 		return err
 	}
 
-	sockets, err := Blocking(ports, addr)
-	if err != nil {
-		return err
-	}
+	sockets = slices.DeleteFunc(slices.Clone(sockets), func(s Socket) bool { return r.isOwned(s.Port) })
 	for _, l := range Identify(sockets) {
 		if len(l.Processes) > 0 && !l.IsDrover() {
 			r.record(l)
@@ -134,7 +134,7 @@ func (r *Registry) ObserveOnce(ports []Port, addr netip.Addr) error {
 func (r *Registry) Owner(p Port, addr netip.Addr) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_ = r.load() // Observe and ObserveOnce report the error
+	_ = r.load() // Observe and Reserve report the error
 
 	blocks := func(at netip.Addr) bool { return Socket{Addr: at}.Blocks(addr) }
 	if known := r.addrs[p]; len(known) > 0 && !slices.ContainsFunc(known, blocks) {
@@ -205,11 +205,7 @@ func (r *Registry) obstructs(s Socket) bool {
 	return s.Addr.IsUnspecified() || slices.Contains(r.addrs[s.Port], s.Addr) || slices.Contains(r.observed, s.Port)
 }
 
-func (r *Registry) ports() []Port {
-	return slices.SortedFunc(maps.Keys(r.programs), func(a, b Port) int {
-		return cmp.Or(a.Number-b.Number, cmp.Compare(a.Protocol, b.Protocol))
-	})
-}
+func (r *Registry) ports() []Port { return slices.SortedFunc(maps.Keys(r.programs), comparePorts) }
 
 func (r *Registry) path(p Port) string {
 	return filepath.Join(r.dir, fmt.Sprintf("%d.%s", p.Number, p.Protocol))
@@ -220,18 +216,20 @@ func (r *Registry) load() error {
 		return nil
 	}
 
+	if err := r.loadOwned(); err != nil {
+		return err
+	}
+
 	files, err := os.ReadDir(r.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read which ports belong to other programs: %w", err)
 	}
 	for _, f := range files {
-		text, protocol, _ := strings.Cut(f.Name(), ".")
-		number, err := strconv.Atoi(text)
-		if err != nil || (protocol != "tcp" && protocol != "udp") {
-			continue // an unfinished write
+		p, ok := parsePort(f.Name(), ".")
+		if !ok {
+			continue // an unfinished write, or the file of a User
 		}
 
-		p := Port{number, protocol}
 		content, _ := os.ReadFile(filepath.Join(r.dir, f.Name())) // the file's name alone reserves the port
 		name, addrs, _ := strings.Cut(string(content), "\n")
 		r.programs[p] = cmp.Or(strings.TrimSpace(name), UnknownProgram)

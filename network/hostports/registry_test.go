@@ -140,13 +140,13 @@ func TestReservationAppliesToTheProgramsAddresses(t *testing.T) {
 	l, port := listen(t, "tcp4", "127.0.0.53:0")
 	giveAway(t, l)
 	r := NewRegistry(dir, netip.Addr{})
-	if err := r.ObserveOnce([]Port{port}, node); err != nil || len(r.Reservations()) > 0 {
+	if err := r.Reserve(blocking(t, port, node)); err != nil || len(r.Reservations()) > 0 {
 		t.Fatalf("a listener at another address has reserved %v: %v", r.Reservations(), err)
 	}
 
 	l, _ = listen(t, "tcp4", netip.AddrPortFrom(node, uint16(port.Number)).String())
 	stop := giveAway(t, l)
-	if err := r.ObserveOnce([]Port{port}, node); err != nil {
+	if err := r.Reserve(blocking(t, port, node)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.Release([]int{port.Number}); !errors.Is(err, ErrInUse) {
@@ -178,4 +178,13 @@ func TestDamagedFileReservesAllAddresses(t *testing.T) {
 			t.Errorf("%q reserves nothing", content)
 		}
 	}
+}
+
+func blocking(t *testing.T, port Port, addr netip.Addr) []Socket {
+	t.Helper()
+	sockets, err := Blocking([]Port{port}, addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sockets
 }

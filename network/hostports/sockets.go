@@ -2,15 +2,20 @@ package hostports
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 )
+
+// HolderUser is the UID that package portholder runs its process as, and gives its sockets to. It follows tunnel.User.
+const HolderUser = 0x70000055
 
 // Port is a port of the machine, on any address.
 type Port struct {
@@ -20,6 +25,13 @@ type Port struct {
 
 // String returns the port in firewall notation, such as "80/tcp".
 func (p Port) String() string { return fmt.Sprintf("%d/%s", p.Number, p.Protocol) }
+
+// parsePort parses a number and a protocol.
+func parsePort(text, separator string) (p Port, ok bool) {
+	digits, protocol, _ := strings.Cut(text, separator)
+	number, err := strconv.Atoi(digits)
+	return Port{number, protocol}, err == nil && (protocol == "tcp" || protocol == "udp")
+}
 
 // WebPorts returns the ports that the ingress opens unless entry points replace them.
 func WebPorts() []Port { return []Port{{80, "tcp"}, {443, "tcp"}} }
@@ -37,7 +49,8 @@ func (s Socket) Blocks(addr netip.Addr) bool {
 	return !addr.IsValid() || s.Addr.IsUnspecified() || s.Addr == addr
 }
 
-// Listening returns the sockets of both address families that wait for clients of a protocol.
+// Listening returns the sockets of both address families that wait for clients of a protocol. Those that only hold a
+// published port do not.
 func Listening(protocol string) ([]Socket, error) {
 	v4, err := readTable(protocol, protocol)
 	if err != nil {
@@ -51,15 +64,36 @@ func Listening(protocol string) ([]Socket, error) {
 	return append(v4, v6...), nil
 }
 
+// ListeningPorts returns the ports of all results of Listening, in ascending order.
+func ListeningPorts() (ports []Port, err error) {
+	for _, protocol := range []string{"tcp", "udp"} {
+		sockets, err := Listening(protocol)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range sockets {
+			ports = append(ports, s.Port)
+		}
+	}
+
+	slices.SortFunc(ports, comparePorts)
+	return slices.Compact(ports), nil
+}
+
+func comparePorts(a, b Port) int {
+	return cmp.Or(a.Number-b.Number, cmp.Compare(a.Protocol, b.Protocol))
+}
+
 func readTable(protocol, name string) (all []Socket, err error) {
 	const listening, unconnected = "0A", "07"
 
-	file, err := os.Open("/proc/self/net/" + name)
+	file, err := os.Open("/proc/thread-self/net/" + name)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
 
+	holder := strconv.Itoa(HolderUser)
 	lines := bufio.NewScanner(file)
 	lines.Scan() // the header
 	for lines.Scan() {
@@ -72,7 +106,7 @@ func readTable(protocol, name string) (all []Socket, err error) {
 			break // the kernel lists the listeners first, and a busy machine has many connections
 		}
 
-		if local, ok := parseAddr(f[1]); ok {
+		if local, ok := parseAddr(f[1]); ok && f[7] != holder {
 			all = append(all, Socket{Port{int(local.Port()), protocol}, local.Addr(), f[9]})
 		}
 	}

@@ -191,6 +191,7 @@ func (e *Edge) update(v edge.View) {
 	defer e.mu.Unlock()
 	assigned := e.pods.runner.Assigned()
 	v.Unused = len(assigned) == 0 && len(v.Table.Services) == 0 && len(ingress.MaintenanceRoutes(v.Table)) == 0
+	v.Taken = e.pods.heldForAllocations(v.Table)
 	freed := map[string]bool{}
 	for _, a := range assigned {
 		if e.freed[a.ID] {

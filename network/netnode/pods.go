@@ -20,6 +20,7 @@ import (
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/network/hostports"
+	"github.com/drover-io/drover/network/portholder"
 	"github.com/drover-io/drover/network/tunnel"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -53,6 +54,7 @@ type Pods struct {
 	node     func() *state.Node
 	disabled bool // the network is unavailable until the agent restarts
 	reserved *hostports.Registry
+	holder   *portholder.Holder
 
 	misaddressed []string // the allocations that lacked their own address when the agent started
 
@@ -77,6 +79,7 @@ type PodsConfig struct {
 	NodeID     string
 	DataDir    string
 	HostIP     string
+	Bound      bool // see network.Config
 	Routed     bool // the underlying network routes pod addresses
 	AgentPorts []int
 	Table      *state.NetTable // initial table; may be nil
@@ -109,7 +112,10 @@ func OpenPods(cfg PodsConfig) *Pods {
 		table:    cfg.Table,
 		reserved: edge.NewRegistry(filepath.Join(cfg.DataDir, edgeDir), ingressAddr(cfg.HostIP)),
 	}
+	p.holder = portholder.Open(portholder.Config{Dir: filepath.Join(cfg.DataDir, portholder.Command),
+		Registry: p.reserved, Log: p.log, Changed: p.refreshView})
 	p.cfg = network.Config{
+		Bound:           cfg.Bound,
 		Routed:          cfg.Routed,
 		Dir:             filepath.Join(PodsDir, cfg.NodeID),
 		KeyFile:         filepath.Join(cfg.DataDir, "client", "network.key"),
@@ -122,7 +128,8 @@ func OpenPods(cfg PodsConfig) *Pods {
 
 		LoopbackPorts:    p.allLoopbackPorts,
 		ClosedPorts:      p.closedPorts,
-		Reserved:         p.isReserved,
+		Holder:           p.holder,
+		HostNetworkPorts: p.allHostNetworkPorts,
 		RecordForwarding: cfg.RecordForwarding,
 		OwnsForwarding:   cfg.OwnsForwarding,
 	}
@@ -287,7 +294,7 @@ func (p *Pods) connect(subnet api.PodNetwork) (*network.Network, error) {
 func podOf(a *state.Alloc, j *state.Job, g *state.TaskGroup) network.Pod {
 	p := network.Pod{AllocID: a.ID, Slot: int(a.Slot), Callers: g.Callers(a.Namespace), Loopback: loopbackPorts(a, g),
 		Namespace: a.Namespace, JobID: a.JobID, Group: a.TaskGroup, JobVersion: a.JobVersion,
-		DockerDNS: g.UsesDockerDNS(), NetworksClosed: j.NetworksClosed,
+		DockerDNS: g.UsesDockerDNS(), NetworksClosed: j.NetworksClosed, AllAddresses: j.AllAddressPorts(g.Name),
 		Ports: slices.DeleteFunc(slices.Clone(a.Ports),
 			func(port state.AllocPort) bool { return port.AllocIP == "" })}
 	for _, u := range g.Upstreams() {
@@ -301,9 +308,9 @@ func (p *Pods) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.net == nil {
-		return nil
+		return p.holder.Close()
 	}
-	err := p.net.Close()
+	err := errors.Join(p.net.Close(), p.holder.Close())
 	p.net, p.problem = nil, "the agent is stopping"
 	return err
 }
@@ -432,43 +439,6 @@ func (p *Pods) emitEvent(kind, message string) {
 			p.runner.Remark(a.ID, kind, message)
 		}
 	}
-}
-
-// Steps returns the setup step that creates and removes an allocation's network namespace.
-func (p *Pods) Steps(in runtime.StepInput) []runtime.Step {
-	if !hasNetwork(in) {
-		return nil
-	}
-	id := in.Alloc.ID
-	return []runtime.Step{{
-		Name:     "network",
-		Outdated: slices.Contains(p.misaddressed, id),
-		Ensure: func(ctx context.Context) error {
-			if in.Alloc.Slot == 0 {
-				return network.MakeAlone(p.NetNS(id))
-			}
-			n, err := p.Network()
-			if err != nil {
-				return err
-			}
-			if err := p.awaitRules(ctx, in); err != nil {
-				return err
-			}
-			return n.AddPod(ctx, podOf(in.Alloc, in.Job, in.Group))
-		},
-		Remove: func(ctx context.Context) error {
-			if n, err := p.Network(); err == nil {
-				return n.RemovePod(ctx, id)
-			}
-			return network.Remove(p.NetNS(id))
-		},
-	}}
-}
-
-// hasNetwork reports whether an allocation has its own network namespace.
-func hasNetwork(in runtime.StepInput) bool {
-	isolated := len(in.Group.Networks) > 0 && in.Group.Networks[0].Mode == state.NetworkNone
-	return in.Alloc.Slot > 0 || isolated
 }
 
 // Network returns the open network, or an error that explains why there is none.

@@ -1,7 +1,6 @@
 package tunnel
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,15 +14,11 @@ import (
 	"golang.zx2c4.com/wireguard/device"
 	"golang.zx2c4.com/wireguard/tun"
 
-	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network/daemon"
 )
 
 // Command is the subcommand that makes the agent's binary call Main.
 const Command = "tunnel"
-
-// socketCheckInterval is how often the tunnel checks its socket file.
-const socketCheckInterval = time.Second
 
 // Main runs the tunnel and returns its exit code.
 func Main() int {
@@ -42,23 +37,9 @@ func Main() int {
 // serve runs the link until that is deleted, or the control socket is no longer the active one.
 func serve(child *daemon.Child) error {
 	ended := make(chan error, 1)
-	go func() { ended <- watchSocketFile(child) }()           // ends with the process
+	go func() { ended <- child.AwaitInactive() }()            // ends with the process
 	go func() { ended <- serveAgents(child.Agents, ended) }() // ends with the process
 	return <-ended
-}
-
-// watchSocketFile returns once the tunnel has been replaced or removed, or can no longer be activated.
-func watchSocketFile(child *daemon.Child) error {
-	for wasActive := false; ; {
-		_ = pause.Aligned(context.Background(), socketCheckInterval) // fails only with its context
-
-		orphaned := child.Orphaned() // read first, because the agent may activate the tunnel and then die
-		active := child.Socket.Active()
-		if !active && (wasActive || orphaned) {
-			return child.Socket.InactiveReason()
-		}
-		wasActive = active
-	}
 }
 
 // serveAgents opens the link once the first agent has attached it, and lets agents configure it.

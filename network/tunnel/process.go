@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -40,28 +39,12 @@ type Process struct {
 
 // Open adopts the tunnel that is running, if there is one, and replaces it if it runs another binary than the agent.
 func Open(cfg Config) (*Process, error) {
-	p := &Process{cfg: cfg, daemon: daemon.Config{Command: Command, Exe: "/proc/self/exe", Dir: cfg.Dir, User: user()}}
+	p := &Process{cfg: cfg, daemon: daemon.Config{Command: Command, Exe: "/proc/self/exe", Dir: cfg.Dir,
+		User: daemon.UserIfMapped(User)}}
 	if err := p.adopt(); err != nil {
 		return nil, errors.Join(p.explain(err), p.Close())
 	}
 	return p, nil
-}
-
-// user returns User, or 0 in a user namespace that lacks it. Root has no privileges on the machine there.
-func user() uint32 {
-	ranges, err := os.ReadFile("/proc/self/uid_map")
-	if err != nil { // the kernel has no user namespaces
-		return User
-	}
-
-	for line := range strings.Lines(string(ranges)) {
-		var first, outside, count uint64
-		_, _ = fmt.Sscan(line, &first, &outside, &count) // the kernel writes numbers
-		if first <= User && User < first+count {
-			return User
-		}
-	}
-	return 0
 }
 
 func (p *Process) adopt() error {

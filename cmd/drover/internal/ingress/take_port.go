@@ -21,8 +21,7 @@ func newIngressTakePort(a *cli.App) *cobra.Command {
 		Short: "Hand another program's ports over to the ingress and the jobs of a node",
 		Long: `Once another program has listened on a port, the node leaves the port to that
 program, even while it is stopped and after a reboot. This command hands the port
-over. A route or a published port gets it immediately, and a task on the host
-network gets it at its next start.
+over. A route or a published port gets it immediately, and then keeps it.
 
 Stop and disable the program first. The command fails while it is listening.`,
 		Example: "  drover ingress take-port 80 443\n  drover ingress take-port 80 --node n2",
