@@ -23,8 +23,8 @@ func (p project) checkDocker(snap *state.Snapshot) error {
 
 	for n := range snap.Nodes() {
 		if slices.Contains(strings.Split(n.Attributes[state.AttrDockerProjects], ","), p.ID) {
-			return refusal(cause.OnDocker, "to move the project with its data, run `drover apply --from-docker` in its "+
-				"directory on that node; to start a separate one, choose another name",
+			return refusal(cause.OnDocker, "to move the project with its data, run `drover apply --from-docker` in "+
+				"its directory on that node; to start without that data, add --start-empty or choose another name",
 				"Docker on node %s has the project %q, and volume %q would start without its data", n.Name, p.ID,
 				volumes[i].Name)
 		}

@@ -303,6 +303,10 @@ func (r dataElsewhere) remedy(spec *groupSpec, nodes []*candidateNode) (string, 
 // pinToData records the slots that are tied to the node that has their data.
 func (jl *jobLayout) pinToData(snap *state.Snapshot, job *state.Job) {
 	jl.snap = snap
+	if len(job.TaskGroups) > 0 && locality.FollowsDocker(job, &job.TaskGroups[0]) {
+		jl.project.dockerNode = snap.Release(job).DockerNode
+	}
+
 	for i := range job.TaskGroups {
 		jl.pinStickyDisks(snap, job, &job.TaskGroups[i])
 		jl.pinToAnchors(snap, job, &job.TaskGroups[i])

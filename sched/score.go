@@ -15,7 +15,7 @@ import (
 var scorers = []scorer{
 	fitScorer{}, antiAffinityScorer{}, affinityScorer{}, spreadScorer{}, deviceScorer{}, penaltyScorer{},
 	stickyScorer{}, replicaScorer{}, flappingScorer{}, isolatedScorer{}, lowDiskScorer{},
-	linkedVolumesScorer{}, homeScorer{}, projectScorer{}, poolScorer{},
+	linkedVolumesScorer{}, homeScorer{}, dockerScorer{}, projectScorer{}, poolScorer{},
 }
 
 // scorer rates a node for one more allocation.

@@ -19,6 +19,8 @@ type project struct {
 	members []*groupSpec                    // the groups that belong on one node
 	settled []*groupSpec                    // the members that have data or a fixed port, and get room there first
 	homes   map[string]map[int]*state.Alloc // the allocation that last ran in each slot, by group and index
+
+	dockerNode string // see state.Release.DockerNode
 }
 
 func newProject(specs []*groupSpec) (p project) {

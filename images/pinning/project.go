@@ -20,6 +20,11 @@ func KeepBuilds(stored, j *state.Job, project *api.ProjectValues, mode string) (
 	for _, g := range j.TaskGroups {
 		for k := range g.Tasks {
 			t := &g.Tasks[k]
+			if kept := storedStandIn(stored, t); kept != "" {
+				t.Config["image"] = kept
+				continue
+			}
+
 			image, wanted := imageOf(t)
 			pin := slices.IndexFunc(pins, func(p api.ImagePin) bool {
 				isFromRegistry := !p.Imported && !p.Unchanged

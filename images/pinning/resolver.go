@@ -148,6 +148,12 @@ func (r *Resolver) tags(req *api.JobPinRequest, j *state.Job, queries map[queryK
 
 			x := tag{ImagePin: api.ImagePin{TaskGroup: g.Name, Task: t.Name, Image: image}}
 			img := r.Snapshot.FindImageFor(j.Namespace, ref)
+			if digest := r.dockerDigest(req, j, t, img); digest != "" {
+				x.Digest, x.Unchanged, x.Imported = digest, true, true
+				tags = append(tags, x)
+				continue
+			}
+
 			// An import is how users supply the image of a tag that could not be pinned.
 			if digest, keeps := r.keptDigest(req, j, t); keeps && (digest != "" || img == nil) {
 				x.Digest, x.Unchanged, x.Imported = digest, true, r.Snapshot.Image(digest) != nil

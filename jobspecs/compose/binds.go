@@ -92,6 +92,10 @@ func (c *converter) findStoredPaths() {
 			}
 
 			p := c.boundPath(name, v)
+			if c.inPlace(p) != "" {
+				continue
+			}
+
 			_, disabled := c.project.DisabledServices[name]
 			if disabled && c.read(v.Source, &embeddedFile{target: v.Target, readOnly: v.ReadOnly}) {
 				p.embedded = v.Target
@@ -138,6 +142,10 @@ func (c *converter) bind(s *service, v types.ServiceVolumeConfig, ms *mountSet) 
 			" needs an alternative, such as Drover's API")
 	case isTimezoneFile(p.path) && isTimezoneFile(v.Target):
 		ms.timezone = true
+	case c.inPlace(p) != "":
+		m.source, m.propagation = c.inPlace(p), propagation
+		ms.paths = append(ms.paths, m)
+		c.prereqs.HostPaths = true
 	case stored:
 		m.volume, m.source, m.copyFrom = c.pathVolume(root), c.subPath(root, p), c.copySource(p, v.Target)
 		m.fromImage = v.Volume != nil && !v.Volume.NoCopy

@@ -38,6 +38,8 @@ type Input struct {
 	// HostPaths selects what data directories outside the project become: "volumes", or "node" for the same paths on
 	// the node. It is empty if the user has not chosen.
 	HostPaths string
+	// InPlace has the paths on the node of directories that get no volume, by their paths in the files, such as ./data.
+	InPlace map[string]string
 	// Apply is set if the caller runs the job, stores its secrets and fills its volumes, so that notes need not ask
 	// the user to.
 	Apply bool

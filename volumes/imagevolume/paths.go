@@ -96,3 +96,20 @@ func baseName(j *state.Job, g *state.TaskGroup, t *state.Task, p string) string 
 	hash := sha256.Sum256([]byte(strings.Join([]string{j.Namespace, j.ID, g.Name, t.Name, p}, "\x00")))
 	return strings.TrimPrefix(fmt.Sprintf("%.60s-%.4x", strings.Join(parts, "-"), hash), "-")
 }
+
+// FirstVolume returns the volume that Keep gives a new job for a VOLUME of a task's image, or "" if it gives none.
+// holds is false for a directory that is taken for temporary files, caches or logs.
+func FirstVolume(j *state.Job, g *state.TaskGroup, t *state.Task, p string) (name string, holds bool) {
+	if !holdsData(p) {
+		return "", false
+	}
+
+	r := &rule{bare: j}
+	_, covered := coveringMount(t, p)
+	if covered || j.Type != state.JobTypeService || !r.gainsVolumes(g) || !r.keepsImageVolumes(t) {
+		return "", true
+	}
+
+	request := state.VolumeRequest{Source: baseName(j, g, t, p), PerAlloc: true}
+	return request.SourceOf(0), true
+}

@@ -43,6 +43,8 @@ type applyOptions struct {
 
 	compose    composeOptions
 	build      buildOptions
+	docker     dockerOptions
+	checkout   checkout        // set by recordCheckout
 	project    *compose.Result // nil if the input has no Compose files
 	projectJob *state.Job
 	orphans    []string // services of the stored job that the project lacks
@@ -62,15 +64,7 @@ type applyOptions struct {
 // converts reports whether the input has manifests or a Compose project.
 func (o *applyOptions) converts() bool { return o.converted != nil || o.project != nil }
 
-// NewCommand returns the `apply` command.
-func NewCommand(a *cli.App) *cobra.Command { return newApplyCommand(a, nil) }
-
-func newApplyCommand(a *cli.App, git *GitRun) *cobra.Command {
-	o := applyOptions{git: git}
-	cmd := &cobra.Command{
-		Use:   "apply -f <path>",
-		Short: "Run or update all jobs in a set of files or directories",
-		Long: `Register the jobs in the given files, or in all job files (*.hcl, *.nomad, *.json)
+const applyHelp = `Register the jobs in the given files, or in all job files (*.hcl, *.nomad, *.json)
 of a directory. The change is atomic: either all jobs are registered or none are.
 Files in a directory that define no job, such as variable files, are skipped.
 
@@ -92,6 +86,12 @@ Services with "build" are built and then imported or pushed, as by "drover deplo
 Other services keep their image until its name changes or you add --pull.
 A writable directory is copied into its volume once, and later edits are refused.
 
+With --from-docker, the project moves from the local Docker, or that in DOCKER_HOST,
+with the images that its containers run, its data and its ports. The command shows
+the plan and prompts. If anything fails, Docker runs the project again, as it does
+after --back-to-docker. Without the flag, a first apply takes Docker's builds, and
+needs --start-empty to start without data that Docker has.
+
 Env files, Compose secrets and Kubernetes Secrets may be encrypted with SOPS and
 age. Keys are read from SOPS_AGE_KEY, SOPS_AGE_KEY_FILE and sops/age/keys.txt.
 
@@ -107,16 +107,33 @@ confirmation. Without --stack, a --prune that would stop a job is refused.
 Exit codes:
   0  all jobs were registered, or with --dry-run, would be
   1  an error occurred, or with --wait, an allocation failed to run
-  2  with --wait, an allocation cannot be placed`,
+  2  with --wait, an allocation cannot be placed`
+
+// NewCommand returns the `apply` command.
+func NewCommand(a *cli.App) *cobra.Command { return newApplyCommand(a, nil) }
+
+func newApplyCommand(a *cli.App, git *GitRun) *cobra.Command {
+	o := applyOptions{git: git}
+	cmd := &cobra.Command{
+		Use:   "apply -f <path>",
+		Short: "Run or update all jobs in a set of files or directories",
+		Long:  applyHelp,
 		Example: `  drover apply -f jobs/
   drover apply -f jobs/ --recursive --dry-run
   drover apply -f web.hcl -f db.hcl --wait
   drover apply -f shop/ --stack shop --prune
   drover apply -f compose.yml -f compose.prod.yml --profile mail
+  drover apply -f . --from-docker
   helm template shop ./chart | drover apply -f - --stack shop`,
 		Args: cli.RangeArgs(0, 100),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = append(o.paths, args...)
+			if err := o.checkDockerFlags(); err != nil {
+				return err
+			}
+			if o.docker.back != "" {
+				return o.goBack(cmd.Context(), a)
+			}
 			if len(o.paths) == 0 {
 				return fmt.Errorf("missing -f <path>\n  See `%s --help`", cmd.CommandPath())
 			}
@@ -128,7 +145,7 @@ Exit codes:
 			}
 			o.allow = api.Allow{
 				Removals: o.prune, Moves: o.mayMove, Secrets: o.updateSecrets, KeptSecrets: o.keepSecrets,
-				ClosedNetworks: o.mayClose,
+				ClosedNetworks: o.mayClose, BesideDocker: o.docker.startEmpty,
 			}
 			if o.git != nil {
 				return o.applyFromGit(cmd.Context(), a)
@@ -152,7 +169,7 @@ func (o *applyOptions) addFlags(cmd *cobra.Command) {
 	fs.StringVar(&o.stack, "stack", "", "apply the jobs as this `stack`, a named set of jobs")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what the jobs need, without applying them")
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
-	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
+	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs or moving a project")
 	fs.BoolVar(&o.mayMove, "allow-moves", false, "let Compose services leave their address and image volumes behind")
 	fs.BoolVar(&o.mayClose, "close-networks", false, "enforce the networks of a project from an earlier release")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
@@ -163,6 +180,7 @@ func (o *applyOptions) addFlags(cmd *cobra.Command) {
 		"keep the volume of a mounted `path` although its files have changed (repeatable)")
 	fs.BoolVar(&o.pull, "pull", false, "update Compose services to the current builds of their image tags")
 	o.build.addFlags(cmd)
+	o.docker.addFlags(cmd)
 	addSkipFlag(cmd, &o.skip)
 	o.compose.addFlags(cmd)
 }
@@ -172,14 +190,23 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	o.compareProject()
+	if o.docker.move {
+		if isDone, err := o.moveFromDocker(ctx, a, files); isDone {
+			return err
+		}
+	}
+	return o.applyFiles(ctx, a, files)
+}
+
+func (o *applyOptions) applyFiles(ctx context.Context, a *cli.App, files *jobFiles) error {
 	if len(files.valid)+len(files.invalid) == 0 {
 		return o.applyOnlySecrets(ctx, a)
 	}
-	o.compareProject()
 	if err := files.err(); err != nil && !o.dryRun {
 		return err
 	}
-	if err := o.prepareProject(ctx, a, files); err != nil {
+	if err := o.prepareBesideDocker(ctx, a, files); err != nil {
 		return err
 	}
 	if o.dryRun {

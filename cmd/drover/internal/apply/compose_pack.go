@@ -3,7 +3,6 @@ package apply
 import (
 	"archive/tar"
 	"bufio"
-	"encoding/json"
 	"fmt"
 	"io"
 	"io/fs"
@@ -13,8 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/drover-io/drover/cmd/drover/internal/dockermove"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/jobspecs/compose"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
@@ -61,7 +60,7 @@ func pack(w io.Writer, fill compose.Fill, owner *fileOwner) error {
 		return packEntry(archive, links, name, path.Join(fill.Path, filepath.ToSlash(rel)), owner)
 	})
 	if err == nil && len(fill.Copied) > 0 {
-		err = packRecord(archive, fill.Copied)
+		err = dockermove.WriteCopyRecord(archive, fill.Copied)
 	}
 	if err != nil {
 		return err
@@ -108,24 +107,5 @@ func packEntry(archive *tar.Writer, links map[string]string, name, as string, ow
 	if after, _ := f.Stat(); after != nil && (after.Size() != info.Size() || !after.ModTime().Equal(info.ModTime())) {
 		return fmt.Errorf("%s changed while it was being copied", name)
 	}
-	return err
-}
-
-// packRecord marks files as copies of templates, so that an edit reaches them even if no task has started before it.
-func packRecord(archive *tar.Writer, copied map[string]string) error {
-	digests := map[string]string{}
-	for name, text := range copied {
-		digests[name] = taskconfig.CopyDigest([]byte(text))
-	}
-	record, err := json.Marshal(digests)
-	if err != nil {
-		return err
-	}
-
-	header := &tar.Header{Name: taskconfig.CopyRecordName, Mode: 0o644, Size: int64(len(record)), ModTime: time.Now()}
-	if err := archive.WriteHeader(header); err != nil {
-		return err
-	}
-	_, err = archive.Write(record)
 	return err
 }

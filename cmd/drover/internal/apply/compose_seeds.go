@@ -47,7 +47,6 @@ func (o *applyOptions) recordCheckout(ctx context.Context, release *state.Releas
 
 	from := (&builder.Build{Build: compose.Build{Context: dir}}).Origin(ctx)
 	release.Project, release.DefaultName = from.Project, o.project.DefaultName && o.git == nil
-	release.Seeds = map[string]string{}
 
 	k := checkout{dir: dir, inputs: o.inputFiles(dir)}
 	if len(o.project.Mounts)+len(o.project.Embedded) > 0 && from.Commit != "" {
@@ -62,10 +61,22 @@ func (o *applyOptions) recordCheckout(ctx context.Context, release *state.Releas
 	o.project.Inputs = append(o.project.Inputs, k.mountedInputs(o.project, o.projectInput.Kept)...)
 
 	for _, fill := range o.project.Fills {
+		if !isCopy(fill.Volume) {
+			release.Files = append(release.Files, k.copiedFiles(fill)...)
+		}
+	}
+
+	o.checkout = k
+	return k.recordSeeds(o.project.Fills, release)
+}
+
+// recordSeeds sets the seeds of a release.
+func (k checkout) recordSeeds(fills []compose.Fill, release *state.Release) error {
+	release.Seeds = map[string]string{}
+	for _, fill := range fills {
 		if isCopy(fill.Volume) {
 			continue
 		}
-		release.Files = append(release.Files, k.copiedFiles(fill)...)
 
 		seed, err := k.seedOf(fill)
 		if err != nil {

@@ -81,6 +81,7 @@ func (o *applyOptions) keepFlags(in *compose.Input) {
 	if omits("host-paths") {
 		in.HostPaths = args.HostPaths
 	}
+	in.InPlace = args.InPlace
 	if omits("one-group") {
 		in.OneGroup = args.OneGroup
 	}
@@ -115,6 +116,7 @@ func (o *applyOptions) projectArgs() state.ProjectArgs {
 	in := o.projectInput
 	args := state.ProjectArgs{
 		Profiles: o.project.Profiles, Scale: o.project.Scale, HostPaths: in.HostPaths, OneGroup: in.OneGroup,
+		InPlace: in.InPlace,
 	}
 
 	for _, path := range in.EnvFiles {
@@ -167,6 +169,7 @@ func (o *applyOptions) printKept(w io.Writer) {
 		add(!isGiven, "--scale ", fmt.Sprint(service, "=", args.Scale[service]))
 	}
 	add(omits("host-paths"), "--host-paths ", args.HostPaths)
+	add(o.storedProject != nil, "--in-place ", cli.SortedKeys(args.InPlace)...)
 	add(omits("one-group") && args.OneGroup, "", "--one-group")
 	add(true, "", o.project.Kept...)
 

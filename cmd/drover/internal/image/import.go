@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
 	"time"
@@ -103,6 +104,17 @@ func ImportBuild(ctx context.Context, a *cli.App, c *api.Client, path, name, sou
 		return nil, err
 	}
 	return res.Images[0], nil
+}
+
+// ImportStream imports an archive with one image as `image import -` does, but prints only warnings.
+func ImportStream(
+	ctx context.Context, a *cli.App, c *api.Client, req api.ImageImportRequest, archive io.Reader,
+) (*state.Image, error) {
+	res, err := (&uploader{a: a, c: c, req: req}).sendStream(ctx, archive)
+	if err != nil {
+		return nil, err
+	}
+	return res.Images[0], waitForCopies(ctx, a, c, importOptions{timeout: copiesTimeout}, res, true)
 }
 
 // upload sends an archive, and waits for its copies.

@@ -1,0 +1,265 @@
+package dockermove
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/docker"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// stopTime is how long going back waits for the job to stop, which includes waiting for the cluster to respond.
+	stopTime = 5 * time.Minute
+	// startTime is how long a container may fail to start, because Drover is still closing its ports.
+	startTime = 20 * time.Second
+	// healthTime is how long containers wait for the health check of a dependency.
+	healthTime = 2 * time.Minute
+	// deleteTime is how long going back tries to delete a volume.
+	deleteTime = 10 * time.Second
+)
+
+// GoBack undoes the move of a project, however far it has come. Without force, it refuses if Docker has lost a
+// container that ran before.
+func (m *Mover) GoBack(ctx context.Context, project string, force bool) error {
+	all, err := m.Engine.Containers(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := readRecord(all, project)
+	switch {
+	case err != nil:
+		return err
+	case r == nil:
+		return fmt.Errorf("Docker has no record of a move of project %q\n  Select the engine that it has moved from "+
+			"with DOCKER_HOST. If its containers were deleted, run `drover job delete %[1]s` and "+
+			"`docker compose up -d`", project)
+	case r.Phase == returned:
+		_, err := fmt.Fprintf(m.App.Out, "Project %q is already back on Docker.\n", project)
+		return err
+	case !r.isFor(m.clusterID(ctx), r.Namespace):
+		return fmt.Errorf("project %q has moved to another cluster; select it with --context or --address", project)
+	}
+
+	for _, c := range r.Containers {
+		if c.Running && find(all, c.ID) == nil && !force {
+			return fmt.Errorf("job %q keeps running, because Docker no longer has container %s\n  To stop the job "+
+				"anyway, add --yes, and then run `docker compose up -d`", project, c.Name)
+		}
+	}
+
+	_, release := m.holdSignals(ctx)
+	defer release()
+	return m.goBack(context.WithoutCancel(ctx), r, true, m.App.Out)
+}
+
+func find(all []docker.Container, id string) *docker.Container {
+	if i := slices.IndexFunc(all, func(c docker.Container) bool { return c.ID == id }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// goBack deletes the job, if the cluster may have it, and restores Docker's project. It ignores errors of out.
+func (m *Mover) goBack(ctx context.Context, r *record, submitted bool, out io.Writer) error {
+	fmt.Fprintf(out, "Returning project %q to Docker.\n", r.Project)
+	again := "Try again with: " + m.backCommand(r.Namespace, r.Project)
+
+	if submitted {
+		if err := m.deleteJob(ctx, r, out); err != nil {
+			return fmt.Errorf("Docker's project was not started, because job %q may still be running: %w\n  %s\n  If "+
+				"the cluster is gone, run:%s", r.Project, err, again, r.manualCommands())
+		}
+	}
+	if r.holdsDocker() {
+		if err := m.returnPorts(ctx, r); err != nil {
+			m.App.Warnf("%s may still be Drover's: %v", describePorts(r.Ports), err)
+		}
+		if err := m.restore(ctx, r); err != nil {
+			return fmt.Errorf("Docker's project has not started: %w\n  %s", err, again)
+		}
+	}
+
+	if err := m.forget(ctx, r); err != nil {
+		m.App.Warnf("%v; to clean up, run: %s", err, m.backCommand(r.Namespace, r.Project))
+	}
+	if r.Used && len(r.Volumes) > 0 {
+		fmt.Fprintf(out, "What was written on Drover is not copied back. It stays in these volumes until you delete "+
+			"them or move again: %s.\n", strings.Join(slices.Sorted(maps.Keys(r.Volumes)), ", "))
+	}
+	fmt.Fprintf(out, "Project %q is back on Docker.\n", r.Project)
+	return nil
+}
+
+// manualCommands returns the commands that do what restore does, each on a new line.
+func (r *record) manualCommands() (text string) {
+	for _, c := range r.Containers {
+		if c.Restart != "no" {
+			text += fmt.Sprintf("\n    docker update --restart %s %s", c.Restart, c.Name)
+		}
+	}
+	for _, c := range slices.Concat(r.waves()...) {
+		text += "\n    docker start " + c.Name
+	}
+	return text
+}
+
+func (m *Mover) allocations(ctx context.Context, r *record) ([]api.AllocListItem, error) {
+	list := func(ctx context.Context, q api.QueryOptions) ([]api.AllocListItem, api.QueryMeta, error) {
+		return m.Cluster.JobAllocations(ctx, r.Project, q)
+	}
+	allocs, _, err := api.All(ctx, list, api.QueryOptions{Namespace: r.Namespace})
+	return allocs, err
+}
+
+// deleteJob stops the job, waits until its tasks have ended, and deletes it with its routes.
+func (m *Mover) deleteJob(ctx context.Context, r *record, out io.Writer) error {
+	waits := false
+	return retry(ctx, stopTime, func() (bool, error) {
+		err := m.deleteJobStep(ctx, r)
+		if cli.IsNotFound(err) {
+			return true, nil
+		}
+		if errors.Is(err, api.ErrUnreachable) && !waits {
+			fmt.Fprintf(out, "Waiting up to %s for the cluster to respond.\n", stopTime)
+			waits = true
+		}
+		return errors.Is(err, api.ErrForbidden) || errors.As(err, new(EngineError)), err
+	})
+}
+
+// deleteJobStep does what the job's state calls for. Only api.ErrNotFound means that nothing is left to do.
+func (m *Mover) deleteJobStep(ctx context.Context, r *record) error {
+	w := api.WriteOptions{Namespace: r.Namespace}
+	j, _, err := m.Cluster.Job(ctx, r.Project, api.QueryOptions{Namespace: r.Namespace})
+	if err != nil {
+		return err
+	}
+
+	// This also shows that the engine responds, without which the job had better keep running.
+	if r.Phase != returning {
+		r.Used = true
+		if err := insist(ctx, 0, func() error { return m.save(ctx, r, returning) }); err != nil {
+			return EngineError{err}
+		}
+	}
+	if !j.Stop {
+		if _, err := m.Cluster.StopJob(ctx, r.Project, false, w); err != nil {
+			return err
+		}
+	}
+
+	// A purge would hide an allocation whose node is silent. On another machine, one does no harm.
+	allocs, err := m.allocations(ctx, r)
+	if err != nil {
+		return err
+	}
+	for _, a := range allocs {
+		hasEnded := a.ClientStatus == state.ClientComplete || a.ClientStatus == state.ClientFailed
+		isSilent := a.ClientStatus == state.ClientLost || a.ClientStatus == state.ClientUnknown
+		if !hasEnded && (!isSilent || a.NodeID == r.Node) {
+			return fmt.Errorf("allocation %s on node %s is %s", a.Name, a.NodeName, a.ClientStatus)
+		}
+	}
+
+	if !j.Purge {
+		if _, err := m.Cluster.StopJob(ctx, r.Project, true, w); err != nil {
+			return err
+		}
+	}
+	return errors.New("it is being deleted")
+}
+
+// restore gives the containers their restart policies, and starts those that ran. It continues after a failure, so that
+// as much as possible runs.
+func (m *Mover) restore(ctx context.Context, r *record) error {
+	var all []docker.Container
+	err := insist(ctx, startTime, func() (err error) {
+		all, err = m.Engine.Containers(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	var errs []error
+	byPolicy := map[string][]string{}
+	for _, c := range r.Containers {
+		if now := find(all, c.ID); now != nil && now.Restart() != c.Restart {
+			byPolicy[c.Restart] = append(byPolicy[c.Restart], c.ID)
+		}
+	}
+	for policy, ids := range byPolicy {
+		errs = append(errs, insist(ctx, 0, func() error { return m.Engine.SetRestart(ctx, policy, ids) }))
+	}
+
+	waves := r.waves()
+	for i, wave := range waves {
+		wave = slices.DeleteFunc(wave, func(c original) bool { return find(all, c.ID) == nil })
+		errs = append(errs, insist(ctx, startTime, func() error { return m.Engine.Start(ctx, idsOf(wave)) }))
+		if i < len(waves)-1 {
+			m.awaitHealth(ctx, wave)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// awaitHealth waits for the first result of the health checks that other containers depend on.
+func (m *Mover) awaitHealth(ctx context.Context, wave []original) {
+	awaited := slices.DeleteFunc(slices.Clone(wave), func(c original) bool { return !c.Awaited })
+	if len(awaited) == 0 {
+		return
+	}
+
+	// The others start whatever the result is.
+	_ = retry(ctx, healthTime, func() (bool, error) {
+		all, err := m.Engine.Containers(ctx)
+		return !slices.ContainsFunc(awaited, func(o original) bool {
+			c := find(all, o.ID)
+			return c != nil && c.State.Running && c.State.Health.Status == "starting"
+		}), err
+	})
+}
+
+// forget deletes the volumes that no task has used. The record stays for as long as one is left, because it is stale.
+func (m *Mover) forget(ctx context.Context, r *record) error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(r.Volumes)) {
+		if r.Used {
+			break
+		}
+
+		v, err := m.volume(ctx, r.Namespace, name)
+		if err == nil && r.made(v) {
+			err = m.deleteVolume(ctx, r.Namespace, name, deleteTime)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("volume %q was not deleted: %w", name, err))
+		} else {
+			delete(r.Volumes, name)
+		}
+	}
+
+	// The readers of a killed command would keep Docker from deleting the volumes.
+	m.Release(ctx)
+	all, err := m.Engine.Containers(ctx)
+	var unneeded []string
+	for _, c := range all {
+		isRecord := c.Config.Labels[recordProjectLabel] == r.Project
+		if c.Config.Labels[docker.ReaderLabel] == r.Project || (isRecord && len(r.Volumes) == 0) {
+			unneeded = append(unneeded, c.ID)
+		}
+	}
+	if errs = append(errs, err, m.Engine.Remove(ctx, unneeded)); len(r.Volumes) > 0 {
+		errs = append(errs, m.save(ctx, r, returned))
+	}
+	return errors.Join(errs...)
+}
