@@ -101,7 +101,7 @@ func (c *converter) findStoredPaths() {
 				p.embedded = v.Target
 			}
 			sibling := c.in.standalone() && strings.HasPrefix(p.path, noDir+"/") // no node has that path
-			if p.inProject() || sibling || c.in.HostPaths == "volumes" && isDataDirectory(c.portablePath(p.path)) {
+			if p.inProject() || sibling || c.becomesVolume(p.path) {
 				all = append(all, p)
 			}
 		}
@@ -138,6 +138,7 @@ func (c *converter) bind(s *service, v types.ServiceVolumeConfig, ms *mountSet) 
 
 	switch root, stored := c.rootOf(p); {
 	case path.Base(p.path) == "docker.sock":
+		c.usesDocker = append(c.usesDocker, s.Name)
 		c.note(at, "nodes do not run Docker: a service that uses "+v.Source+
 			" needs an alternative, such as Drover's API")
 	case isTimezoneFile(p.path) && isTimezoneFile(v.Target):

@@ -114,6 +114,9 @@ type Result struct {
 	// Embedded lists the paths whose files are part of the job. Only Input.Apply produces it.
 	Embedded []Embedded
 
+	// UsesDocker lists the services that mount docker.sock, which the job omits.
+	UsesDocker []string
+
 	// KnowsTraefik is set if the project has a Traefik service, and its whole configuration was read.
 	KnowsTraefik bool
 }
@@ -195,7 +198,7 @@ func (in Input) convert(ctx context.Context) (*Result, error) {
 	r := &Result{
 		Name: p.Name, Job: job, Agent: c.prereqs.Config(in.DefaultCaps), Fills: c.fills, Values: c.values,
 		Builds: c.builds, Mounts: c.reported, KnowsTraefik: c.knowsTraefik, Extended: c.isRelease(),
-		DefaultName: !v.isNamed, Profiles: p.Profiles, Scale: in.scales(p),
+		DefaultName: !v.isNamed, Profiles: p.Profiles, Scale: in.scales(p), UsesDocker: slices.Compact(c.usesDocker),
 	}
 	if in.Apply {
 		r.Inputs, r.Kept, r.Embedded = inputs, kept, c.embedded()
@@ -240,6 +243,9 @@ type converter struct {
 	refusals  hclgen.Notes
 	copies    map[string]pathCopy // the results of copyOf, by path
 	prereqs   *hclgen.Prerequisites
+
+	outside    []string // the directories that need a value for Input.HostPaths
+	usesDocker []string // see Result
 
 	passwordTexts map[string]bool // see findPasswordTexts
 

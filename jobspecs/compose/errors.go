@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -182,6 +183,12 @@ func (c *converter) refusal() error {
 		first, _, _ := strings.Cut(n.At, ", ")
 		keys := listElement.ReplaceAllString(n.At, "")
 		errs = append(errs, fmt.Errorf("%s: %s: %s", c.in.position(first), keys, masked(n.Text)))
+	}
+
+	// Each directory has one refusal.
+	outside := slices.Compact(slices.Sorted(slices.Values(c.outside)))
+	if len(outside) > 0 && len(outside) == len(errs) {
+		return &OutsidePathsError{Paths: outside, err: errors.Join(errs...)}
 	}
 	return errors.Join(errs...)
 }

@@ -2,8 +2,11 @@ package compose
 
 import (
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/state"
 )
 
 func isTimezoneFile(name string) bool { return name == "/etc/localtime" || name == "/etc/timezone" }
@@ -29,6 +32,37 @@ func hasFileName(name string) bool {
 	return slices.Contains(strings.Fields(files), path.Ext(name)) || path.Base(name) == "Caddyfile"
 }
 
+// OutsidePathsError is the refusal of a project that needs nothing but a value for Input.HostPaths.
+type OutsidePathsError struct {
+	Paths []string // the directories outside the project
+	err   error
+}
+
+func (e *OutsidePathsError) Error() string { return e.err.Error() }
+
+// becomesVolume reports whether a path outside the project is kept in a volume.
+func (c *converter) becomesVolume(name string) bool {
+	portable := c.portablePath(name)
+	switch {
+	case !isDataDirectory(portable):
+		return false
+	case c.in.HostPaths != "" || !c.in.Apply:
+		return c.in.HostPaths == "volumes"
+	}
+
+	// An application's hidden directory in the user's home, such as ~/.app, needs no choice while it has no files: no
+	// node has that home, and Docker would start with an empty directory too.
+	below, isHidden := strings.CutPrefix(portable, "~/.")
+	top, _, _ := strings.Cut(below, "/")
+	if c.in.Stored == nil {
+		return isHidden && lacksFiles(filepath.FromSlash(name))
+	}
+
+	isBelow := func(r state.VolumeRequest) bool { return isOrBelow(r.Origin, c.project.Name+":~/."+top) }
+	mounts := func(g state.TaskGroup) bool { return slices.ContainsFunc(g.VolumeRequests(), isBelow) }
+	return isHidden && slices.ContainsFunc(c.in.Stored.TaskGroups, mounts)
+}
+
 // noteNodePath reports a path that is mounted from the node. For data, the user has to choose that.
 func (c *converter) noteNodePath(at, name string) {
 	const choices = "add `--host-paths volumes` to keep its data in a volume of the cluster, or `--host-paths node` " +
@@ -38,6 +72,7 @@ func (c *converter) noteNodePath(at, name string) {
 	exists := name + " is a path on the node: it must exist on every node that may run the task"
 	switch undecided := c.in.HostPaths == "" && isDataDirectory(c.portablePath(name)) && !c.in.standalone(); {
 	case undecided && c.in.Apply:
+		c.outside = append(c.outside, name)
 		c.refuse(at, name+" is a directory outside the project", choices)
 	case undecided:
 		c.note(at, exists+"; "+choices)

@@ -17,6 +17,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/drover-io/drover/internal/errs"
 )
 
 // load reads and merges the project's files, interpolating variables and resolving extends and include.
@@ -48,7 +50,7 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: text})
 	}
-	if err := in.checkPortRanges(); err != nil {
+	if err := errs.First(in.checkPortRanges(), in.checkChains()); err != nil {
 		return nil, err
 	}
 

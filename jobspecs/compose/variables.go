@@ -21,6 +21,7 @@ type variables struct {
 
 	apply   bool
 	unset   map[string]bool
+	logins  map[string]bool   // see loginVariables
 	secrets map[string]string // values by the name in their placeholder
 
 	expanded map[string]bool    // the results of interpolations that inserted a value
@@ -58,6 +59,7 @@ func (in Input) newVariables() *variables {
 		fromFile: map[[2]string]bool{}, inserted: map[string]string{},
 		encrypted: map[string]bool{}, missing: map[string]string{}, stored: map[string]bool{},
 		withStored: map[string]bool{}, private: map[[2]string]bool{}, undecrypted: map[string]error{},
+		logins: in.loginVariables(),
 	}
 }
 
@@ -110,6 +112,7 @@ func (v *variables) reveal(text string) string {
 // hide returns a variable's value with placeholders for its secrets.
 func (v *variables) hide(name, value string) string {
 	switch {
+	case v.apply && v.logins[name] && hashedLogins.MatchString(value):
 	case v.apply:
 		return replacePasswords(name, value, func(password string) string { return v.mark(name, password) })
 	case credentials.IsObvious(name, value):

@@ -187,6 +187,11 @@ func (c *converter) refuseUnknown(at position, name string, table *hclgen.Sectio
 		return
 	}
 
+	if strings.Contains(name, "\u00a0") {
+		c.fail(at, "the line has a no-break space", noBreakRemedy)
+		return
+	}
+
 	alternative := "check its spelling and indentation"
 	if near := wording.Nearest(shorten(name), sorted(table.ByName)); near != "" {
 		alternative = "write " + near

@@ -40,7 +40,13 @@ var (
 	syntaxError    = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
 	quotedInput    = regexp.MustCompile(` '[^']{2,}'`)
 	templateAction = regexp.MustCompile(`\{\{-?\s*(\.Values|\.Release|\.Chart|include |template |if |range )`)
+
+	// Text that is copied from a web page often has these.
+	markdownFence = regexp.MustCompile("(?m)^```")
+	noBreakSpace  = regexp.MustCompile(`(?m)^ *([\w.-]+:|-)?\x{a0}`)
 )
+
+const noBreakRemedy = "replace it with a space"
 
 // IsManifest reports whether a file looks like Kubernetes objects in YAML or JSON. The file may have errors.
 func IsManifest(text []byte) bool {
@@ -155,7 +161,14 @@ func (c *converter) failSyntax(file position, text []byte, err error) {
 	}
 
 	remedy := "check the indentation, which must not use tabs, and quote values that start with punctuation"
-	if templateAction.Match(text) {
+	fence, space := markdownFence.FindIndex(text), noBreakSpace.FindIndex(text)
+	lineAt := func(offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
+	switch {
+	case fence != nil:
+		file.line, problem, remedy = lineAt(fence[0]), "the line is the fence of a Markdown code block", "delete it"
+	case space != nil:
+		file.line, problem, remedy = lineAt(space[0]), "the line has a no-break space", noBreakRemedy
+	case templateAction.Match(text):
 		remedy = "if this is a template, " + renderHint
 	}
 	c.fail(file, problem, remedy)

@@ -16,6 +16,7 @@ import (
 func (o *applyOptions) check(ctx context.Context, a *cli.App, files *jobFiles) error {
 	var list checklist
 	err := o.checkCluster(ctx, a, files, &list)
+	list.prerequisites = append(list.prerequisites, o.dockerSocketEntries()...)
 	for _, f := range files.valid {
 		if f.warnings > 0 {
 			list.warned++

@@ -37,7 +37,7 @@ func (o *applyOptions) loadProject(ctx context.Context, a *cli.App, in *inputs, 
 			"with -f.\n", all[1])
 	}
 
-	if o.project, err = compose.Convert(ctx, project); err != nil {
+	if o.project, err = o.convertProject(ctx, a, &project); err != nil {
 		return fmt.Errorf("nothing was applied because the Compose project cannot be converted:\n%w", err)
 	}
 	if o.storedProject != nil && o.storedProject.ID != o.project.Name {

@@ -72,3 +72,26 @@ func (a *App) Confirm(question string) error {
 	}
 	return errDeclined
 }
+
+// Choose prompts the user until the answer is one of the choices, or the start of one. There is no default.
+func (a *App) Choose(choices ...string) (string, error) {
+	if a.promptReader == nil {
+		a.promptReader = bufio.NewReader(a.In)
+	}
+
+	for {
+		fmt.Fprintf(a.Err, "[%s] ", strings.Join(choices, "/"))
+		line, err := a.promptReader.ReadString('\n')
+		answer := strings.ToLower(strings.TrimSpace(line))
+		for _, choice := range choices {
+			if answer != "" && strings.HasPrefix(choice, answer) {
+				return choice, nil
+			}
+		}
+
+		if err != nil {
+			fmt.Fprintln(a.Err)
+			return "", errDeclined
+		}
+	}
+}
