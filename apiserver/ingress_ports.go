@@ -3,6 +3,7 @@ package apiserver
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/network/hostports"
@@ -13,6 +14,8 @@ import (
 type PortOwner interface {
 	// TakePorts hands ports over to the ingress, and returns those that belonged to another program.
 	TakePorts(numbers []int) ([]api.TakenPort, error)
+	// ReturnPorts is the reverse of TakePorts.
+	ReturnPorts(numbers []int, program string) error
 }
 
 func takePorts(c *call, req *api.TakePortsRequest) (*api.TakePortsResponse, error) {
@@ -24,12 +27,25 @@ func takePorts(c *call, req *api.TakePortsRequest) (*api.TakePortsResponse, erro
 			"Ports must list 1 to %d numbers between 1 and %d", maxPorts, lastPort)
 	}
 
+	const maxProgram = 64
+	if len(req.ReturnTo) > maxProgram || strings.ContainsFunc(req.ReturnTo, unicode.IsControl) {
+		return nil, api.NewError(api.CodeInvalid, `send {"Ports": [80, 443], "ReturnTo": "nginx"}`,
+			"ReturnTo must be the name of a program, of at most %d bytes", maxProgram)
+	}
+
 	owner, ok := c.s.b.Owner.(PortOwner)
 	if !ok {
 		return nil, api.NewError(api.CodeUnavailable, "select a node with --node or node_id=",
 			"this agent has no ingress, because it does not run allocations")
 	}
-	taken, err := owner.TakePorts(req.Ports)
+
+	var taken []api.TakenPort
+	var err error
+	if req.ReturnTo != "" {
+		err = owner.ReturnPorts(req.Ports, req.ReturnTo)
+	} else {
+		taken, err = owner.TakePorts(req.Ports)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ func (fixtureSets) IngressPorts() map[string]fixture {
 }
 
 func (a *agent) TakePorts([]int) ([]api.TakenPort, error) { return nil, nil }
+func (a *agent) ReturnPorts([]int, string) error          { return nil }
 
 func TestTakePortsRefusesInvalidPorts(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {

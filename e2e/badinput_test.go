@@ -98,7 +98,7 @@ func misbehavingTasks(t *testing.T, n *testbed.Node) {
 		command(t, n, 0, "job", "run", "--detach", file) // the task may run briefly
 		a := waitAllocStatus(t, n, "port", state.ClientFailed)
 		logs := command(t, n, 0, "alloc", "logs", "--stderr", a.ID)
-		if output := events(a) + logs; !strings.Contains(output, "port 9999/tcp belongs to hello") {
+		if output := events(a) + logs; !strings.Contains(output, "port 9999/tcp is in use by hello") {
 			t.Errorf("neither the events nor the log report who has port 9999:\n%s", output)
 		}
 	})

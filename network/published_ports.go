@@ -292,8 +292,8 @@ func (n *Network) SettlePorts() error {
 	return n.sync()
 }
 
-// TakeReleasedPorts takes the ports whose reservation has ended before it returns.
-func (n *Network) TakeReleasedPorts() error {
+// ApplyReservations takes the ports whose reservation has ended, and releases those that have got one.
+func (n *Network) ApplyReservations() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.sync()

@@ -81,3 +81,13 @@ func (c *Client) TakePorts(numbers []int) (taken []api.TakenPort, err error) {
 	}
 	return taken, err
 }
+
+// ReturnPorts leaves ports to another program.
+func (c *Client) ReturnPorts(numbers []int, program string) error {
+	if c.pods == nil {
+		return nil // the machine is simulated
+	}
+
+	c.log.Info("returning ports to another program", "ports", numbers, "program", program)
+	return c.pods.ReturnPorts(c.edge, numbers, program)
+}

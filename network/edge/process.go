@@ -60,6 +60,7 @@ type Process struct {
 	wantTraffic bool               // Traffic is waiting for the next update
 	pause       []state.ServiceKey // for the next update
 	refusals    []proxy.Refusal    // likewise
+	returned    []int              // see ClosePorts
 
 	// The following fields are used only by Run.
 	dir            *os.File

@@ -76,6 +76,8 @@ func (p *Process) syncSockets() {
 		}
 	}
 
+	p.closeReturned()
+
 	now := time.Now()
 	p.observePorts(view, wanted, now)
 	for addr := range p.listenFailures {

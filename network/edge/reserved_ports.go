@@ -124,13 +124,39 @@ func (p *Process) Reservations() []hostports.Reservation {
 
 // TakePorts lets the ingress use ports that belonged to other programs. See hostports.Registry.Release.
 func (p *Process) TakePorts(numbers []int) ([]hostports.Reservation, error) {
-	released, err := p.reserved.Release(numbers)
+	defer p.wakeIfStarted()
+	return p.reserved.Release(numbers)
+}
 
+// ClosePorts makes the ingress close its sockets on those of the ports that are reserved. It does not wait for that.
+func (p *Process) ClosePorts(numbers []int) {
+	p.mu.Lock()
+	p.returned = append(p.returned, numbers...)
+	p.mu.Unlock()
+	p.wakeIfStarted()
+}
+
+// closeReturned carries out ClosePorts.
+func (p *Process) closeReturned() {
+	p.mu.Lock()
+	numbers := p.returned
+	p.returned = nil
+	p.mu.Unlock()
+
+	for addr, f := range p.sockets {
+		returned := slices.Contains(numbers, addr.port().Number) && !p.reserved.Allows(addr.port())
+		if returned && p.cfg.isIngress(addr) {
+			_ = f.Close()
+			delete(p.sockets, addr)
+		}
+	}
+}
+
+func (p *Process) wakeIfStarted() {
 	p.mu.Lock()
 	started := p.view != nil
 	p.mu.Unlock()
 	if started { // Run takes its first wakeup to mean that there is a view
 		p.wake()
 	}
-	return released, err
 }

@@ -77,6 +77,13 @@ func TestPortOfAnotherProgramNeedsAHandover(t *testing.T) {
 	if got := p.WebProblem(); got != "" {
 		t.Errorf("after the handover, the problem is %q", got)
 	}
+
+	if err := p.reserved.Return([]int{80}, "cat"); err != nil {
+		t.Fatal(err)
+	}
+	p.ClosePorts([]int{80})
+	n.waitFor("the ingress has closed the port", func() error { return p.Free(t.Context(), 80) })
+	n.startWebServer()
 }
 
 // The test is not parallel for the same reason.

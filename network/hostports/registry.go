@@ -199,6 +199,24 @@ func (r *Registry) Release(numbers []int) (released []Reservation, err error) {
 	return released, atomicfile.SyncDir(r.dir)
 }
 
+// Return reserves port numbers for a program on all addresses: for TCP, and for UDP if the ingress has that too.
+func (r *Registry) Return(numbers []int, program string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.load(); err != nil {
+		return err
+	}
+
+	for _, number := range numbers {
+		for _, p := range []Port{{number, "tcp"}, {number, "udp"}} {
+			if p.Protocol == "tcp" || r.owned[Ingress][p] {
+				r.programs[p], r.addrs[p], r.unsaved[p] = program, []netip.Addr{netip.IPv4Unspecified()}, true
+			}
+		}
+	}
+	return r.save()
+}
+
 // obstructs reports whether a socket would get its port reserved again. One at an unrelated address, such as that of
 // systemd-resolved, is in the way only of the ingress.
 func (r *Registry) obstructs(s Socket) bool {

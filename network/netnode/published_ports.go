@@ -124,7 +124,19 @@ func (p *Pods) TakePorts(e *Edge, numbers []int) ([]hostports.Reservation, error
 
 	released, err := release(numbers)
 	if n, closed := p.Network(); closed == nil {
-		err = errors.Join(err, n.TakeReleasedPorts())
+		err = errors.Join(err, n.ApplyReservations())
 	}
 	return released, err
+}
+
+// ReturnPorts is the reverse of TakePorts. The ingress closes its sockets shortly afterwards.
+func (p *Pods) ReturnPorts(e *Edge, numbers []int, program string) error {
+	err := p.reserved.Return(numbers, program)
+	if e != nil {
+		e.ClosePorts(numbers)
+	}
+	if n, closed := p.Network(); closed == nil {
+		err = errors.Join(err, n.ApplyReservations())
+	}
+	return err
 }

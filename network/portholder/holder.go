@@ -268,7 +268,8 @@ func (h *Holder) choose(port hostports.Port, c Claim, listeners []hostports.Sock
 func (h *Holder) release(wanted map[Endpoint]bool) {
 	for e, fd := range h.sockets {
 		_, claimed := h.claims[e.Port]
-		if !wanted[e] && (claimed || !h.retained[e.Port.Number]) {
+		retained := !claimed && h.retained[e.Port.Number] && !h.isReserved(e.Port, e.Addr)
+		if !wanted[e] && !retained {
 			_ = unix.Close(fd) // nothing was written
 			delete(h.sockets, e)
 			h.outdated = true
