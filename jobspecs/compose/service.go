@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/jobspecs/routers"
 )
 
 // service writes the service block of a Compose service.
@@ -15,11 +17,12 @@ func (c *converter) service(g *group, s *service, b *body) {
 	tags, meta := labels(s)
 	names := c.hostNames(s)
 	nameless := len(names) == 0 && s.ContainerName == "" && s.route == nil
-	hasRules := len(s.extension.allowJobs) > 0 || c.isInternal(s)
+	hasRules := len(s.extension.allowJobs)+len(c.guards) > 0 || c.isInternal(s)
 	if s.hook == prestart || (nameless && !hasRules && len(s.ports)+len(tags)+len(meta) == 0) {
 		return
 	}
 	maps.Copy(meta, c.scope(s))
+	maps.Copy(meta, routers.Meta(c.guards)) // on every service, because Traefik may be in another profile
 
 	v := b.Block("service")
 	v.Set("name", c.serviceName(s))

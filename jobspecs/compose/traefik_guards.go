@@ -129,8 +129,6 @@ func (c *converter) addGuard(proxy string, g routers.Guard, services types.Servi
 
 	if g.Value != "" {
 		c.guards = append(c.guards, g)
-		c.note(proxy, fmt.Sprintf("%s does not apply to the built-in ingress, so it does not protect the routes of "+
-			"other projects: %s", g, g.Remedy()))
 	}
 }
 

@@ -78,6 +78,9 @@ func TestGuardedEntryPointClosesRoutes(t *testing.T) {
 			strings.Contains(notes, "sesame") {
 			t.Errorf("%s: want a closed route and a note, got:\n%s%s", keys, notes, r.Job)
 		}
+		if got := job.Group("admin").Services[0].Meta["drover.guards"]; !strings.HasPrefix(got, "entrypoints.web.") {
+			t.Errorf("%s: the job records the guards %q", keys, got)
+		}
 	}
 }
 
