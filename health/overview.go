@@ -113,6 +113,7 @@ func (in Input) Overview(
 	o.checkCertificates()
 	o.checkNamespaceNetworks()
 	o.checkProjectNetworks()
+	o.checkOldAgents()
 	o.checkCatalog()
 	o.checkConditions()
 	o.checkPaths()
