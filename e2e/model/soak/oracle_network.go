@@ -402,7 +402,8 @@ func onlyPublishedPortsAreOpen(ctx context.Context, o *outcome) error {
 		}
 		o.ports[l.port.Number], o.ports[l.nodePort()] = true, true
 		admitsOutside := l.group.AllowFrom == "" || l.group.AllowFrom == jobgen.AllowIngress
-		if l.port.Published && !l.port.NodeOnly && admitsOutside {
+		isBehindRoute := l.port.Static == 0 && l.group.IsRouted(l.port)
+		if l.port.Published && !l.port.NodeOnly && !isBehindRoute && admitsOutside {
 			open[nodePort{l.Node, l.nodePort()}] = l
 		}
 	}

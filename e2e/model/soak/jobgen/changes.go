@@ -27,6 +27,8 @@ func changes() []change {
 		{"multiregion", 2, 1, func(e *editor) { toggle(&e.job.Multiregion) }},
 		{"image-volume", 4, 0, func(e *editor) { e.task().ImageVolume = true }},
 		{"add-unsized-volume", 2, 1, addUnsizedVolume},
+		{"literal-address", 2, 1, publishAtAddress},
+		{"routed-dynamic-port", 3, 1, routeDynamicPort},
 	}...)
 }
 
@@ -214,6 +216,21 @@ func publish(e *editor, p *Port) {
 		p.Static = e.job.newID()
 	}
 	p.NodeOnly = p.Published && e.choose(6) == 5
+}
+
+func publishAtAddress(e *editor) {
+	p := e.port()
+	publish(e, p)
+	p.NodeOnly, p.Literal = p.Published, p.Published
+}
+
+func routeDynamicPort(e *editor) {
+	addRoute(e)
+	for _, p := range e.group.Ports {
+		if e.group.IsRouted(p) {
+			p.Published, p.Static, p.NodeOnly = true, 0, false
+		}
+	}
 }
 
 func renamePort(e *editor) {

@@ -160,6 +160,7 @@ type Port struct {
 	Published bool // it has a port block
 	Static    int  // offset from Site.FirstPort; 0 for a dynamic port
 	NodeOnly  bool // it is published on the host network "loopback"
+	Literal   bool // with NodeOnly, the file names the address instead
 	Loopback  bool // the task binds 127.0.0.1, as a Connect service may
 
 	Misbound string // WrongPort or WrongAddress if the task does not listen where the job file says
@@ -312,6 +313,11 @@ func (g *Group) Routes() (all []*Route) {
 		all = append(all, s.Routes...)
 	}
 	return all
+}
+
+// IsRouted reports whether a route of the group has a port as its target.
+func (g *Group) IsRouted(p *Port) bool {
+	return slices.ContainsFunc(g.Services, func(s *Service) bool { return s.Port == p.Label && len(s.Routes) > 0 })
 }
 
 // Upstreams returns the upstreams of all services.

@@ -158,7 +158,9 @@ func (f *file) network(g *Group) {
 		f.lineIf(p.Static != 0, "static = %d", f.FirstPort+p.Static)
 		f.lineIf(p.Number != 0, "to = %d", p.Number)
 		f.lineIf(g.OnlyTCP, `protocol = "tcp"`)
-		f.lineIf(p.NodeOnly, `host_network = "loopback"`)
+		isLiteral := p.Literal && !f.Simulated // a simulated node has only its main address
+		f.lineIf(p.NodeOnly && !isLiteral, `host_network = "loopback"`)
+		f.lineIf(p.NodeOnly && isLiteral, `host_network = "127.0.0.1"`)
 		f.line("}")
 	}
 	f.line("}")
