@@ -164,9 +164,6 @@ func accessChangesDespiteBrokenPods(_ *testing.T, a *kubeApp) {
 		return a.manifest("access", "PROBE", probe, "HOST", host, "TYPE", service, "PORTS", ports)
 	}
 
-	// In an isolated namespace, its own pods reach an allocation's published ports for as long as that runs.
-	a.drover("namespace", "apply", "--isolated=false", a.namespace)
-
 	clients := []string{a.manifest("track", "TRACK", "blue"), a.manifest("track", "TRACK", "green")}
 	public := version("8080", "old.test", "NodePort", "{containerPort: 8080, hostPort: 8099}")
 	a.apply(append(clients, public, "--wait")...)

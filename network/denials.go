@@ -235,7 +235,7 @@ func (r *ruleset) writeDenials(own map[string][]setKey) error {
 // ownChanges returns the changes that create a table and bring its denialSets up to date.
 func (d *denials) ownChanges(t nft.Table, own map[string][]setKey) (changes []nft.Change) {
 	if !d.written {
-		changes = append(changes, t.Add())
+		changes = append(append(changes, t.Add()), addRefuseChain(t)...)
 	}
 
 	for _, set := range denialSets() {

@@ -178,7 +178,7 @@ func (c *denialCopier) verdict(action nft.Action, target string, by cause) (nft.
 	case nft.ActionRefuse:
 		if by.explicit || by.address {
 			c.denies = true
-			return action, ""
+			return nft.ActionGoto, refuseChain
 		}
 	}
 	return nft.ActionNone, ""

@@ -134,6 +134,10 @@ func TestDenialPrecedesPublishedPort(t *testing.T) {
 	if connects(t, ownNamespace, "172.31.0.1:5432", false) || !connects(t, ownNamespace, "172.31.0.1:8080", true) {
 		t.Error("the rule does not close exactly its port")
 	}
+	m.inspections(t, 1)
+	if got := strings.Join(m.DeniedPorts(), ","); got != "5432/tcp" {
+		t.Errorf("the node reports denials on %q", got)
+	}
 
 	saved := filepath.Join(t.TempDir(), "saved.nft")
 	m.shell(t, "(echo flush ruleset; nft list ruleset) >"+saved+"; nft -f "+saved)

@@ -16,6 +16,7 @@ type desiredState struct {
 	floatingIPs []netip.Addr            // the floating IPs of the site
 	redirected  map[uint16][]netip.Addr // the node's addresses, by the port that is redirected on them
 	regions     regionRules
+	namespaces  int // how many of namespaceSet are in use
 
 	translations map[translationKey]hostPort // the elements of the maps among sets
 }

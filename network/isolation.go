@@ -5,38 +5,65 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )
 
 // isolate makes the pods of isolated namespaces that have no network policy and no closed networks accept only their
 // own namespace, the nodes and external traffic. own holds the node's addresses.
 func (d *desiredState) isolate(cfg Config, table *state.NetTable, pods []projectPod, own []netip.Addr) {
-	isolation, members := table.Isolation, map[string][]netip.Addr{}
-	for namespace, all := range isolation.Pods {
+	for _, all := range table.Isolation.Pods {
 		for _, p := range all {
-			if p.Node != cfg.Number { // the node knows its own pods sooner than the table does
-				members[namespace] = append(members[namespace], state.PodAddr(cfg.Range, p.Node, p.Slot))
-			}
 			d.divert(cfg, table, p, own)
 		}
 	}
-	for _, p := range pods {
-		members[p.Namespace] = append(members[p.Namespace], cfg.podAddr(p.Slot))
-	}
 
+	var namespaces []string
 	for _, p := range pods {
-		if _, isolated := isolation.Pods[p.Namespace]; !isolated || p.Callers != nil || p.followsNetworks() {
-			continue
-		}
-		pod := cfg.podAddr(p.Slot)
-		d.add(setGuarded, pod)
-		for _, from := range members[p.Namespace] { // includes the pod itself, which allows external traffic
-			d.add(setAllowed, from, pod)
+		if _, isolated := table.Isolation.Pods[p.Namespace]; isolated && p.Callers == nil && !p.followsNetworks() {
+			namespaces = append(namespaces, p.Namespace)
+			d.add(setGuarded, p.addr)
+			d.add(setAllowed, p.addr, p.addr)
+			d.add(setIsolated, p.addr)
 		}
 	}
+	slices.Sort(namespaces)
+	namespaces = slices.Compact(namespaces)
+	d.namespaces = len(namespaces)
+
+	for i, namespace := range namespaces {
+		set := namespaceSet(i)
+		for _, p := range table.Isolation.Pods[namespace] {
+			if p.Node != cfg.Number { // the node knows its own pods sooner than the table does
+				d.add(set.Name, state.PodAddr(cfg.Range, p.Node, p.Slot))
+			}
+		}
+		for _, p := range pods {
+			if p.Namespace == namespace {
+				d.add(set.Name, p.addr)
+			}
+		}
+	}
+}
+
+// namespaceSet holds all pods of one of the isolated namespaces that have a pod in setIsolated. As pairs in setAllowed,
+// they would take an element for each local pod.
+func namespaceSet(i int) nft.Set {
+	return nft.Set{Name: "namespace-" + strconv.Itoa(i), KeyType: nft.TypeAddress, KeySize: 4}
+}
+
+// namespaceRules returns the rules that allow connections within isolated namespaces.
+func (c Config) namespaceRules() (rules []nft.Rule) {
+	for i := range c.namespaces {
+		set := namespaceSet(i).Name
+		rules = append(rules, nft.Join(nft.Known(set, nft.Destination), nft.Known(set, nft.Source),
+			nft.Known(setIsolated, nft.Destination), nft.Return))
+	}
+	return rules
 }
 
 // divert sends the connections of local pods to a remote pod's published ports through the pod network. They would

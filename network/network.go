@@ -47,7 +47,7 @@ type Config struct {
 	Event func(kind, message string) // emits a node event
 
 	AgentPorts []int  // ports that are never redirected
-	Busy       func() // called when BusyPorts, Condition or Transport changes; must not block; may be nil
+	Busy       func() // called when the node must describe the network again; must not block; may be nil
 	// LoopbackPorts returns the current Pod.Loopback of all pods by allocation ID. It may be nil.
 	LoopbackPorts func() map[string][]LoopbackPort
 	// ClosedPorts returns the ports of all allocations, with or without a pod, that accept only the cluster. It may
@@ -71,6 +71,7 @@ type Config struct {
 	awaitsUpgrade     bool                    // see awaitsUpgrade
 	silent            map[netip.AddrPort]bool // see Network.withSilent
 	ports             portPolicy              // see Network.holdPorts
+	namespaces        int                     // see ruleset.namespaces
 	testWireguardLink string                  // overrides the name of the WireGuard link in tests
 }
 
@@ -131,6 +132,7 @@ type Network struct {
 
 	reconciler
 	condition atomic.Pointer[Condition]
+	denied    atomic.Pointer[[]string] // see DeniedPorts
 }
 
 // Open sets up the pod network, adopting the kernel state that already exists. Traffic to the pods in cfg is not

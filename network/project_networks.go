@@ -39,7 +39,7 @@ func (p Pod) job() state.JobKey { return state.JobKey{Namespace: p.Namespace, ID
 // yet has no network, so that it is never more open than it should be.
 func (p Pod) netGroup(isolation *state.NetIsolation) *state.NetGroup {
 	g := isolation.Group(p.job(), p.Group)
-	if g == nil && p.NetworksClosed {
+	if p.NetworksClosed && (g == nil || !g.Closed) {
 		return &state.NetGroup{Closed: true, Internal: true}
 	}
 	return g
@@ -77,10 +77,8 @@ func (n projectNetworks) neighbors(g *state.NetGroup) (addrs []netip.Addr) {
 
 // guests returns the pods of the jobs that a group admits.
 func (n projectNetworks) guests(g *state.NetGroup) (addrs []netip.Addr) {
-	for _, p := range g.Guests {
-		addrs = append(addrs, state.PodAddr(n.cfg.Range, p.Node, p.Slot))
-	}
-	for _, p := range n.local { // the table may lack them yet
+	addrs = n.remote(g.Guests)
+	for _, p := range n.local {
 		if slices.ContainsFunc(g.Admits, func(k state.JobKey) bool { return k.Covers(p.job()) }) {
 			addrs = append(addrs, p.addr)
 		}

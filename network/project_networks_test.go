@@ -136,6 +136,14 @@ func TestOutgoingConnections(t *testing.T) {
 	expectFrom(t, nodes[0].ns, nil, db)
 	expectFrom(t, nodes[1].Netns("worker"), nil, db, blog, outside, first, second)
 
+	// The worker's project does not say that the network is internal.
+	internal.InternalNetworks = internal.Networks
+	joined := table
+	joined.Isolation = &state.NetIsolation{Groups: []state.NetGroup{internal, table.Isolation.Groups[1]}}
+	setTableOnAll(t, nodes, &joined)
+	expectFrom(t, nodes[1].Netns("worker"), nil, db)
+	expectFrom(t, nodes[1].Netns("worker"), unix.ECONNREFUSED, blog, outside, first)
+
 	passive := table
 	passive.Isolation = &state.NetIsolation{Groups: table.Isolation.Groups, NoOutbound: true}
 	setTableOnAll(t, nodes, &passive)

@@ -48,6 +48,7 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	defer n.mu.Unlock()
 	n.retryWireguard(ctx)
 	n.syncLoopbacks()
+	n.updateDeniedPorts()
 	var o *observed
 	var found []drift
 	var err error

@@ -41,6 +41,7 @@ func sets() []nft.Set {
 		{Name: setRemapped, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setGuarded, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setAllowed, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
+		{Name: setIsolated, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setVisitors, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
 		{Name: setLimited, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setReachable, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
@@ -233,7 +234,7 @@ func (c Config) networkPolicyRules() []nft.Rule {
 		return nft.Join(nft.In(nft.Source, c.Range), nft.HostPart(nft.Source, state.PodBits, number))
 	}
 	allowsIngress := nft.Known(setAllowed, nft.Destination, nft.Destination)
-	return []nft.Rule{
+	return slices.Concat([]nft.Rule{
 		nft.Join(nft.Unknown(setGuarded, nft.Destination), nft.Return),
 		nft.Join(nft.Begun, nft.Return),
 		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.Return), // the pod itself
@@ -243,7 +244,5 @@ func (c Config) networkPolicyRules() []nft.Rule {
 		nft.Join(slot(0), nft.Return), // a node
 		nft.Join(slot(externalSlot), allowsIngress, nft.Return),
 		nft.Join(nft.NotIn(nft.Source, c.Range), allowsIngress, nft.Return),
-		nft.Join(nft.Protocol(unix.IPPROTO_TCP), nft.Reset),
-		nft.Unreachable,
-	}
+	}, c.namespaceRules(), []nft.Rule{nft.Join(nft.Protocol(unix.IPPROTO_TCP), nft.Reset), nft.Unreachable})
 }

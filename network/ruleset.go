@@ -23,6 +23,8 @@ type ruleset struct {
 	regions regionRules
 	guard   forwardGuard
 
+	namespaces int // how many of namespaceSet have a rule; it only grows, because a change rewrites all chains
+
 	traffic    passTraffic
 	passFailed bool               // the pass rules may not match traffic
 	marks      bool               // see passMark
@@ -81,6 +83,9 @@ func (r *ruleset) apply(desired desiredState) error {
 	desired.regions.failover = desired.regions.failover || r.regions.failover
 	if desired.regions != r.regions {
 		r.regions, r.current = desired.regions, nil
+	}
+	if desired.namespaces > r.namespaces {
+		r.namespaces, r.current = desired.namespaces, nil
 	}
 
 	if err := r.closeIPv6(desired, r.current == nil); err != nil {
@@ -164,7 +169,7 @@ func (r *ruleset) write(desired desiredState) (map[hostPort]bool, error) {
 			cleanup = append(cleanup, table.DeleteChain(p.String()))
 		}
 	}
-	d := elementDiff{changed: map[hostPort]bool{}}
+	d := elementDiff{sets: r.sets(), changed: map[hostPort]bool{}}
 	for addr, b := range desired.services {
 		old := current.services[addr]
 		if reload || !old.matches(b) {
@@ -190,6 +195,7 @@ func (r *ruleset) write(desired desiredState) (map[hostPort]bool, error) {
 
 // elementDiff collects the set elements to remove and to add.
 type elementDiff struct {
+	sets           []nft.Set
 	removed, added map[string][]nft.Element // by set
 	changed        map[hostPort]bool
 }
@@ -232,7 +238,7 @@ func (d *elementDiff) diffService(addr hostPort, old, updated installedService) 
 
 // diffSets records the differences between two groups of sorted sets.
 func (d *elementDiff) diffSets(current, want map[string][]setKey) {
-	for _, set := range sets() {
+	for _, set := range d.sets {
 		old, updated := current[set.Name], want[set.Name]
 		if slices.Equal(old, updated) {
 			continue
@@ -264,10 +270,10 @@ func (d *elementDiff) markChanged(set string, m setKey) {
 
 func (d *elementDiff) changes() []nft.Change {
 	var out []nft.Change
-	for _, set := range sets() {
+	for _, set := range d.sets {
 		out = append(out, table.DeleteElements(set.Name, d.removed[set.Name])...)
 	}
-	for _, set := range sets() { // slots are added before the services that refer to them
+	for _, set := range d.sets { // slots are added before the services that refer to them
 		out = append(out, table.AddElements(set.Name, d.added[set.Name])...)
 	}
 	return out
@@ -311,10 +317,19 @@ func (s selector) changes() []nft.Change {
 	return c.changes()
 }
 
+// sets returns all sets whose elements the desired state determines.
+func (r *ruleset) sets() []nft.Set {
+	all := sets()
+	for i := range r.namespaces {
+		all = append(all, namespaceSet(i))
+	}
+	return all
+}
+
 // staticRules returns the changes that create the table and its sets, and rewrite all static chains.
 func (r *ruleset) staticRules() []nft.Change {
 	changes := []nft.Change{table.Add(), table.AddSet(unansweredSet)}
-	for _, s := range sets() {
+	for _, s := range r.sets() {
 		if r.regions.failover || !strings.HasPrefix(s.Name, setFailover) {
 			changes = append(changes, table.AddSet(s))
 		}
@@ -327,7 +342,9 @@ func (r *ruleset) staticRules() []nft.Change {
 			first[chain] = append(rules, first[chain]...)
 		}
 	}
-	for _, c := range r.cfg.chains() {
+	cfg := r.cfg
+	cfg.namespaces = r.namespaces
+	for _, c := range cfg.chains() {
 		c.rules = slices.Concat(first[c.Name], c.rules)
 		changes = append(changes, c.changes()...)
 	}
@@ -360,7 +377,7 @@ func (r *ruleset) read() (unknown []string, err error) {
 			unknown = append(unknown, p.Chain.Name)
 		}
 	}
-	for _, set := range sets() {
+	for _, set := range r.sets() {
 		for e, err := range r.conn.Elements(table, set.Name) {
 			if errors.Is(err, unix.ENOENT) {
 				break // the set does not exist yet

@@ -15,6 +15,8 @@ const (
 	setNodes   = "nodes"   // the other nodes from which unencrypted overlay packets are accepted
 	setGuarded = "guarded" // the local pods that have a network policy
 	setAllowed = "allowed" // allowed source and pod pairs; a pod paired with itself allows ingress
+	// The local pods that accept their isolated namespace; see namespaceSet.
+	setIsolated = "isolated"
 	// The pairs of a local pod and a pod whose published ports it may use; see addVisitors.
 	setVisitors = "visitors"
 

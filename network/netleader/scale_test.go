@@ -60,9 +60,6 @@ func TestEndpointChangesKeepRoutesToOtherServices(t *testing.T) {
 func TestEndpointChangeAllocatesNothingPerRoute(t *testing.T) {
 	allocs := func(routes int) float64 {
 		r := newRoutingFixture(t)
-		// Any change in an isolated namespace lists all its pods again, with or without routes.
-		r.apply(state.PutNamespace{Namespace: &state.Namespace{Name: "shop", Isolated: false}})
-
 		r.run("shop", "back")
 		r.run("shop", "web", "rule=Host(`web.example.com`)")
 		for i := range routes {

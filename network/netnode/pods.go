@@ -422,7 +422,7 @@ func (p *Pods) Describe(n *state.Node) {
 		if busy := p.net.BusyPorts(); len(busy) > 0 {
 			n.Attributes[state.AttrBusyPorts] = strings.Join(busy, ",")
 		}
-		describeCondition(n, p.net.Condition())
+		describeCondition(n, p.net.Condition(), p.net.DeniedPorts())
 		return
 	}
 	n.Attributes[state.AttrNoPods] = p.problem

@@ -10,7 +10,10 @@ import (
 )
 
 // describeCondition adds the problems of an open pod network to the node's attributes.
-func describeCondition(n *state.Node, c network.Condition) {
+func describeCondition(n *state.Node, c network.Condition, deniedPorts []string) {
+	if len(deniedPorts) > 0 {
+		n.Attributes[state.AttrDeniedPorts] = strings.Join(deniedPorts, ",")
+	}
 	if c.Fault != "" {
 		n.Attributes[state.AttrPodsFault] = c.Fault
 	}

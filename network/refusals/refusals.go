@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/drover-io/drover/api"
@@ -68,6 +69,7 @@ func describe(snap *state.Snapshot, to party, callers []party) api.ServiceAccess
 	access := api.ServiceAccess{
 		Job: to.job.ID, Group: to.group.Name, Internal: to.internal, NoOutbound: snap.NoOutbound(),
 	}
+	access.Denied = deniedPorts(snap, to)
 	if to.followsNetworks() {
 		access.Networks, access.AllowJobs = to.project.Networks, to.project.Admits
 	}
@@ -86,6 +88,44 @@ func describe(snap *state.Snapshot, to party, callers []party) api.ServiceAccess
 		}
 	}
 	return access
+}
+
+// deniedPorts returns the ports of a group to which the firewall of a node has recently denied a connection. Its TCP
+// ingress ports are published on every node.
+func deniedPorts(snap *state.Snapshot, p party) (all []api.DeniedPort) {
+	for n := range snap.Nodes() {
+		if n.Status == state.NodeStatusDown || n.Attributes[state.AttrDeniedPorts] == "" {
+			continue
+		}
+
+		ports := p.portsOn(snap, n)
+		for text := range strings.SplitSeq(n.Attributes[state.AttrDeniedPorts], ",") {
+			number, protocol, _ := strings.Cut(text, "/")
+			port, err := strconv.Atoi(number)
+			isDenied := func(own state.AllocPort) bool {
+				return own.HostPort == port && cmp.Or(own.Protocol, protocol) == protocol
+			}
+			if err == nil && slices.ContainsFunc(ports, isDenied) {
+				all = append(all, api.DeniedPort{Node: n.Name, Port: port, Protocol: protocol})
+			}
+		}
+	}
+	return all
+}
+
+// portsOn returns the ports of a node that reach the party's allocations.
+func (p party) portsOn(snap *state.Snapshot, n *state.Node) (ports []state.AllocPort) {
+	for a := range snap.AllocsByJob(p.job.Namespace, p.job.ID) {
+		if a.NodeID == n.ID && a.TaskGroup == p.group.Name && !a.TerminalClient() {
+			ports = append(ports, a.Ports...)
+		}
+	}
+	for _, s := range p.group.AllServices() {
+		if s.Ingress != nil && s.Ingress.Port != 0 {
+			ports = append(ports, state.AllocPort{HostPort: s.Ingress.Port})
+		}
+	}
+	return ports
 }
 
 // judge returns why a connection is refused, or "".

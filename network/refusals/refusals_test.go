@@ -1,6 +1,7 @@
 package refusals
 
 import (
+	"fmt"
 	"testing"
 
 	st "github.com/drover-io/drover/internal/testing/statetest"
@@ -50,6 +51,27 @@ func TestExplain(t *testing.T) {
 		},
 		`not_listed: allow_from = ["web"]`: {
 			"policy": func(c *st.Cluster) { c.Job.TaskGroups[0].Networks[0].AllowFrom = []string{"none"} },
+		},
+	})
+}
+
+func TestExplainNamesTheFirewall(t *testing.T) {
+	base := func(c *st.Cluster) {
+		join(c.Job, "back")
+		c.Alloc.Ports = []state.AllocPort{{HostPort: 5432, Protocol: state.PortTCP}}
+	}
+	denies := func(node, ports string) st.Change {
+		return func(c *st.Cluster) { c.Node(node).Attributes = map[string]string{state.AttrDeniedPorts: ports} }
+	}
+	denied := func(c *st.Cluster) string {
+		service := &state.ServiceName{Namespace: "default", Name: "db", Jobs: []string{"db"}}
+		return fmt.Sprint(Explain(c.Snapshot(), service, func(string) bool { return true })[0].Denied)
+	}
+
+	st.Check(t, base, denied, st.Cases[string]{
+		"[{a 5432 tcp}]": {"its port": denies("a", "53/udp,5432/tcp")},
+		"[]": {
+			"no denial": nil, "other protocol": denies("a", "5432/udp"), "other node": denies("b", "5432/tcp"),
 		},
 	})
 }
