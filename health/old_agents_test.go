@@ -26,8 +26,9 @@ func TestOldAgentsAreReported(t *testing.T) {
 	}
 
 	st.Check(t, st.All(), findings, st.Cases[string]{
-		"":                                       {"nothing to enforce": oldAgent, "new agent": routed, "new agent in a rehearsal": st.Passive},
-		"clients can bypass its route on a node": {"routed port": st.All(oldAgent, routed)},
+		"": {"nothing to enforce": oldAgent, "new agent": routed, "new agent in a rehearsal": st.Passive},
+
+		"clients can bypass its route on a node":                {"routed port": st.All(oldAgent, routed)},
 		"its jobs can reach the outside from a passive cluster": {"rehearsal": st.All(oldAgent, st.Passive)},
 	})
 }
