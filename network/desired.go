@@ -182,8 +182,9 @@ func (d *desiredState) publishAt(protocols []string, ip netip.Addr, port int, to
 	from, protocol := newHostPort(ip, port), protocols[0]
 	if len(protocols) > 1 {
 		protocol = ""
-		isSame := func(k setKey) bool { return k == setKey(from.bytes()) }
-		d.sets[setTCPOnly] = slices.DeleteFunc(d.sets[setTCPOnly], isSame)
+		if i := slices.Index(d.sets[setTCPOnly], setKey(from.bytes())); i >= 0 { // it replaces a TCP route
+			d.sets[setTCPOnly] = slices.Delete(d.sets[setTCPOnly], i, i+1)
+		}
 	}
 	d.redirected[from.port] = append(d.redirected[from.port], ip)
 	d.forward(protocol, from, to)

@@ -216,7 +216,8 @@ func TestIngressPortFailsOver(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	expect("with a host process on the port", nil, map[string]string{outside: "host"})
+	m.cfg.HostNetworkPorts = func() []int { return []int{5432} }
+	expect("with a task's process on the port", nil, map[string]string{outside: "host"})
 }
 
 func TestFailoverEndsWithoutCuttingTunnels(t *testing.T) {
