@@ -8,7 +8,7 @@ import (
 )
 
 func TestOldAgentsAreReported(t *testing.T) {
-	oldAgent := func(c *st.Cluster) { c.Node("a").Level = 7 }
+	oldAgent := func(c *st.Cluster) { c.Node("a").Level, c.Node("c").Level = 7, 7 } // a is a former node if passive
 	routed := func(c *st.Cluster) {
 		g := &c.Job.TaskGroups[0]
 		g.Networks = []state.Network{{DynamicPorts: []state.Port{{Label: "http"}}}}

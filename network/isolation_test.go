@@ -58,6 +58,8 @@ func TestIsolatedNamespace(t *testing.T) {
 	expect(nodes[1].ns, nil, direct, web, published)
 	expect("/proc/self/ns/net", nil, published)
 
+	nodes[0].shell(t, "(echo flush ruleset; nft list ruleset) | nft -c -f -")
+
 	setTableOnAll(t, nodes, &open)
 	expectPods("shop", nil)
 

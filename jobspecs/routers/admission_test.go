@@ -23,7 +23,7 @@ func TestFindBypass(t *testing.T) {
 		return &state.Job{Namespace: "default", ID: id, TaskGroups: make([]state.TaskGroup, 1)}
 	}
 	base := st.All(func(c *st.Cluster) {
-		proxy, app = c.Job, job("app")
+		proxy, app = c.Job, job("web")
 		submitted = []*state.Job{app}
 	}, guard(staff), tags(router+"rule=Host(`a`)"))
 
@@ -55,7 +55,7 @@ func TestFindBypass(t *testing.T) {
 			"stopped application": st.All(proxyLast, func(*st.Cluster) { app.Stop = true }),
 			"setting removed too": func(*st.Cluster) { submitted = append(submitted, job(proxy.ID)) },
 			"bypassed before": func(c *st.Cluster) {
-				c.AddJob("app").TaskGroups[0].Services = app.TaskGroups[0].Services
+				c.AddJob("web").TaskGroups[0].Services = app.TaskGroups[0].Services
 			},
 		},
 	})
