@@ -41,7 +41,10 @@ func (s *Survey) findBuilds(ctx context.Context) error {
 		c, ref := s.containerWith(b), b.name
 		if c != nil {
 			ref = c.Image
+		} else if b.built != nil && !b.built.Named {
+			ref = s.Job.ID + "-" + b.built.Service // as Compose names it
 		}
+
 		var err error
 		if b.Image = known[ref]; b.Image == nil {
 			if b.Image, err = s.Engine.Image(ctx, ref); err != nil {

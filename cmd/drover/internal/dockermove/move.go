@@ -26,6 +26,7 @@ type move struct {
 	record *record
 
 	stopped   []docker.Container // the project's, when the copy began
+	tookPorts bool               // the node may have the ports
 	submitted bool               // the cluster may have the job
 }
 
@@ -102,6 +103,10 @@ func (m *move) run(ctx context.Context, steps func(context.Context) error) error
 		err = context.Cause(running)
 	}
 
+	// Docker's project need not wait for the cluster, which may be what has failed.
+	if !m.tookPorts && !m.earlier.holdsDocker() {
+		m.record.Ports = nil
+	}
 	if backErr := m.goBack(context.WithoutCancel(ctx), m.record, m.submitted, m.App.Err); backErr != nil {
 		// An exit code in err would keep backErr from being printed.
 		return fmt.Errorf("the move has failed (%s), and %w", cli.FirstLine(err.Error()), backErr)

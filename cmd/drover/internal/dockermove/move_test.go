@@ -25,7 +25,7 @@ var errBroken = errors.New("broken")
 
 // operations are those of a move, in their order.
 var operations = []string{
-	"import", "import", "create shop_db", "create shop_up", "record", "stop web", "stop db", "fill", "fill",
+	"import", "import", "create shop_up", "create shop_db", "record", "stop web", "stop db", "fill", "fill",
 	"restart=no db,web", "take [80]", "submit", "wait", "record",
 }
 

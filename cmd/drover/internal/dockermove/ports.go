@@ -105,6 +105,7 @@ func (s *Survey) jobPorts() (ports []int) {
 
 // takePorts hands the ports over, and adds those that going back must return to the record.
 func (m *move) takePorts(ctx context.Context) error {
+	m.tookPorts = true
 	known, inUse := len(m.record.Ports), slices.Concat(m.ports.published, m.ports.possible)
 	take := func(ports []int) error {
 		resp, err := m.Cluster.TakePorts(context.WithoutCancel(ctx), api.AgentRef{Node: m.record.Node}, ports)

@@ -194,10 +194,14 @@ func TestFirstApplyKeepsBuilds(t *testing.T) {
 		rebuild bool
 		want    string
 	}{
-		"in the registry":      {change: pulled, want: "db:latest@" + digest},
-		"no longer there":      {change: deleted, want: "db:latest@digest-of-id-db"},
-		"a local build":        {change: built, want: "drover.local/default/shop/db:docker-id-db@digest-of-id-db"},
-		"built again":          {change: built, rebuild: true, want: "shop-db"},
+		"in the registry": {change: pulled, want: "db:latest@" + digest},
+		"no longer there": {change: deleted, want: "db:latest@digest-of-id-db"},
+		"a local build":   {change: built, want: "drover.local/default/shop/db:docker-id-db@digest-of-id-db"},
+		"a build after down": {change: func(w *world) {
+			built(w)
+			w.containers, w.images["shop-db"] = nil, w.images["id-db"]
+		}, want: "@digest-of-id-db"},
+		"built again":          {change: built, rebuild: true, want: "shop-db:1"},
 		"an edited tag":        {change: func(w *world) { w.edit("db:latest", "db:18") }, want: "db:18"},
 		"another architecture": {change: foreign, want: "db:latest"},
 	} {
