@@ -57,11 +57,8 @@ build_released() {
   local source=$work/source
   mkdir "$source"
   git -C "$here/../.." archive $released | tar -x -C "$source"
-  (
-    cd "$source"
-    CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=$released" ./cmd/drover
-    PACKAGE_VERSION=0~r1 SOURCE_DATE_EPOCH=1700000000 COMPRESSION=gzip bash dist/package.sh drover amd64 . >/dev/null
-    mv drover_*.deb "$cache/$released.deb"
-  )
+  VERSION=$(<"$source/dist/VERSION")+0.g$released PLATFORMS=linux/amd64 FORMATS=deb \
+    bash "$source/dist/release.sh" "$source/release" >/dev/null
+  mv "$source"/release/*.deb "$cache/$released.deb"
   rm -rf "$source"
 }
