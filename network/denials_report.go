@@ -1,7 +1,6 @@
 package network
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -66,13 +65,14 @@ func (r *ruleset) readDeniedPorts() (ports []string, err error) {
 		}
 
 		for _, p := range transportProtocols {
-			for e, readErr := range r.conn.Elements(t, deniedSet(p).Name) {
-				if err = errors.Join(err, readErr); readErr == nil {
-					ports = append(ports, strconv.Itoa(int(decodeHostPort(e.Key).port))+"/"+p.name)
+			for e, err := range r.conn.Elements(t, deniedSet(p).Name) {
+				if err != nil {
+					return nil, err
 				}
+				ports = append(ports, strconv.Itoa(int(decodeHostPort(e.Key).port))+"/"+p.name)
 			}
 		}
 	}
 	slices.Sort(ports)
-	return slices.Compact(ports), err
+	return slices.Compact(ports), nil
 }

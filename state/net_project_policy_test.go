@@ -131,3 +131,25 @@ func TestOnlyNewNamespacesAreIsolated(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedPortIsNotDivertedToOutdatedPod(t *testing.T) {
+	h := storeWithPods(t)
+	h.must(PutNamespace{Namespace: &Namespace{Name: NamespaceDefault, Isolated: true}})
+	web := func(ports ...Port) *Job {
+		j := testJob("web", 1)
+		group(j).Networks = []Network{{Mode: NetworkBridge, ReservedPorts: ports}}
+		group(j).Update.ImmediateAccess = true
+		return j
+	}
+	diverted := func() int { return len(h.snap().NetIsolation().Pods[NamespaceDefault][0].Ports) }
+
+	h.place(h.job(web(Port{Label: "http", Value: 8099, To: 80})), 0, "n1")
+	if diverted() == 0 {
+		t.Fatal("the port is not diverted")
+	}
+
+	h.job(web())
+	if diverted() != 0 {
+		t.Error("the removed port is still diverted")
+	}
+}

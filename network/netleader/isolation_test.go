@@ -62,7 +62,8 @@ func TestIsolationFollowsRandomChanges(t *testing.T) {
 			c.togglePod(j)
 		}
 
-		if data := c.send(); random.IntN(3) > 0 {
+		data := c.send()
+		if random.IntN(3) > 0 {
 			c.receive(data)
 			got, _ := json.Marshal(c.node.Isolation)
 			if want, _ := json.Marshal(c.store.Snapshot().NetIsolation()); string(got) != string(want) {

@@ -37,7 +37,8 @@ func writeAccess(w io.Writer, namespace string, access api.ServiceAccess) {
 
 	for _, d := range access.Denied {
 		fmt.Fprintf(w, "Refused: clients outside the cluster on port %d/%s of %s, in the last hour, because a rule of "+
-			"that host's firewall denies them. See `ufw status` or `nft list ruleset` there.\n", d.Port, d.Protocol, d.Node)
+			"that host's firewall denies them. See `ufw status` or `nft list ruleset` there.\n",
+			d.Port, d.Protocol, d.Node)
 	}
 	for _, r := range access.Refused {
 		fmt.Fprintf(w, "Refused: %s of job %s, because %s. To allow it, write in %s:\n  %s\n", r.Group,
