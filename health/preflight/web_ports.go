@@ -41,7 +41,7 @@ func checkWebPorts(listeners []hostports.Listener) []api.Finding {
 	}
 
 	f := finding(NameIngress, api.FindingWarning,
-		"%s, so the ingress will not serve routes there, even while that program is stopped", List(facts))
+		"%s, so the ingress cannot serve routes there", List(facts))
 	return []api.Finding{withFix(f, "To keep it, move the ingress to other ports with `drover ingress entrypoint "+
 		"set`. To replace it, disable it and run:", "drover ingress take-port "+strings.Join(numbers, " "))}
 }
