@@ -33,8 +33,11 @@ const (
 type Engine struct {
 	program, host string
 
-	info  func(context.Context) (Info, error)
-	image sync.Mutex // held while the empty image is being created
+	info    func(context.Context) (Info, error)
+	lacksDu sync.Map // has the IDs of the images in which du has not run
+
+	image    sync.Mutex // held while the empty image is being created
+	hasImage bool
 
 	mu      sync.Mutex
 	readers map[Source]*reader

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -38,6 +40,9 @@ type Source struct {
 
 // String returns "volume NAME" or the path.
 func (s Source) String() string {
+	if id, err := hex.DecodeString(s.Volume); err == nil && len(id) == sha256.Size {
+		return fmt.Sprintf("anonymous volume %.12s", s.Volume)
+	}
 	if s.Volume != "" {
 		return "volume " + s.Volume
 	}
@@ -87,13 +92,18 @@ func (e *Engine) create(ctx context.Context, flags ...string) (id string, err er
 func (e *Engine) ensureImage(ctx context.Context) error {
 	e.image.Lock()
 	defer e.image.Unlock()
-	if img, err := e.Image(ctx, emptyImage); img != nil || err != nil {
+	if e.hasImage {
+		return nil
+	}
+
+	img, err := e.Image(ctx, emptyImage)
+	if e.hasImage = img != nil; e.hasImage || err != nil {
 		return err
 	}
 
 	var layer bytes.Buffer
 	archive := tar.NewWriter(&layer)
-	err := archive.WriteHeader(&tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o755})
+	err = archive.WriteHeader(&tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o755})
 	if err := cmp.Or(err, archive.Close()); err != nil {
 		return err
 	}
@@ -158,6 +168,9 @@ func (e *Engine) Release(ctx context.Context) error {
 	clear(e.readers)
 	err := e.Remove(ctx, ids)
 
+	e.image.Lock()
+	defer e.image.Unlock()
+	e.hasImage = false
 	_ = e.run(ctx, nil, nil, "rmi", emptyImage) // it stays while another container has it
 	return err
 }
@@ -197,12 +210,17 @@ func (e *Engine) Size(ctx context.Context, s Source, images []string, limit int6
 	}
 
 	for _, image := range images {
+		if _, failed := e.lacksDu.Load(image); failed {
+			continue
+		}
+
 		// du also fails if a file is deleted meanwhile, but then it prints a sum.
 		out, _ := e.output(ctx, "run", "--rm", "--network", "none", "--read-only", "--no-healthcheck", "--user", "0:0",
 			"--label", notOfProject, "--mount", s.mount(), "--entrypoint", "du", image, "-sk", mountPoint)
 		if kib, err := strconv.ParseInt(strings.TrimSuffix(out, "\t"+mountPoint), 10, 64); err == nil {
 			return kib << 10, nil
 		}
+		e.lacksDu.Store(image, true)
 	}
 
 	err = e.walk(ctx, r, func(h *tar.Header, content io.Reader) error {

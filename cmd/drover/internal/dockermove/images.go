@@ -166,7 +166,8 @@ func (s *Survey) assumeImports() {
 }
 
 func (b *build) describe() string {
-	return fmt.Sprintf("Service %q keeps Docker's build of %s (%s)", b.task.Name, b.name, state.ShortDigest(b.ID))
+	id := strings.TrimPrefix(b.ID, "sha256:")
+	return fmt.Sprintf("Service %q keeps Docker's build of %s (%.12s)", b.task.Name, b.name, id)
 }
 
 // Import imports Docker's builds, and gives them to the job's tasks. nodeID may be "".
