@@ -179,7 +179,8 @@ func TestManyPortsOutliveTheAgentAndTheProcess(t *testing.T) {
 	if got := len(h.Ports()); got != len(all) {
 		t.Errorf("adopted %d ports", got)
 	}
-	if h.Hold(nil, map[int]bool{tcp.Number: true}); len(h.Ports()) != 1 || canBind(t, tcp, first) {
+	h.Hold(nil, map[int]bool{tcp.Number: true})
+	if len(h.Ports()) != 1 || canBind(t, tcp, first) {
 		t.Errorf("retained %v", h.Ports())
 	}
 }
