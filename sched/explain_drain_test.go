@@ -69,3 +69,32 @@ func TestDrainNamesOnlyAHostVolumeWithData(t *testing.T) {
 		},
 	})
 }
+
+func TestPublishedPortMovesOnlyByADrainThatNamesIt(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("n1")
+	for id, port := range map[string]int{"compose": 8080, "plain": 8081} {
+		w.register(job(id, func(j *state.Job) {
+			g := &j.TaskGroups[0]
+			g.Tasks[0].Config = map[string]any{"docker_defaults": id == "compose"}
+			g.Networks = []state.Network{{Mode: "host", ReservedPorts: []state.Port{{Label: "http", Value: port}}}}
+		}))
+	}
+	w.converge()
+	w.syncNodes()
+	w.node("n2")
+
+	address := w.snap().Node("n1").HostIP + ":8080"
+	want := []state.DrainMove{{
+		Namespace: "default", JobID: "compose", TaskGroup: "compose", Addresses: []string{address}, HostNetwork: true,
+	}}
+	if diff := cmp.Diff(want, DefaultOptions().PlanDrain(w.snap(), "n1", state.Drain{}, w.now).Moves); diff != "" {
+		t.Error(diff)
+	}
+
+	isCompose := func(j *state.Job) bool { return j.ID == "compose" }
+	skipped := DefaultOptions().PlanRebalance(w.snap(), isCompose, w.now).Skipped
+	if len(skipped) != 1 || skipped[0].Reason != "its published ports would get another address" {
+		t.Errorf("a rebalancing skips %+v", skipped)
+	}
+}

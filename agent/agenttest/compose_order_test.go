@@ -63,10 +63,10 @@ func TestComposeGlobalUpdateSkipsDrainedNode(t *testing.T) {
 
 func TestComposeGlobalResultNeedsNoRoom(t *testing.T) {
 	const project = `
-  init: {image: init, mem_limit: %[1]dm, deploy: {mode: global}}
+  init: {image: init, mem_reservation: %[1]dm, deploy: {mode: global}}
   web:
     image: web
-    mem_limit: %[1]dm
+    mem_reservation: %[1]dm
     deploy: {mode: global}
     depends_on: {init: {condition: service_completed_successfully}}`
 

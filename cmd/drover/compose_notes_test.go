@@ -36,7 +36,7 @@ func TestComposeNamesServiceThatFitsNowhere(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t).ready().asDeveloper()
-		const service = ": {image: " + kubeImage + ", mem_limit: 900g}\n"
+		const service = ": {image: " + kubeImage + ", mem_reservation: 900g}\n"
 		const project = "name: shop\nservices:\n  db" + service
 
 		h.pipe(project, "apply -f -", 0, `service "db" fits on no node`)

@@ -131,7 +131,7 @@ func refusalCases(t *testing.T) map[string]refusalCase {
 		},
 		"more memory": {
 			cause: cause.DoesNotFit, want: "would fit on no node", runs: true, inJob: true,
-			before: writeShop("volumes: [data:/d]"), after: writeShop("volumes: [data:/d], mem_limit: 900g"),
+			before: writeShop("volumes: [data:/d]"), after: writeShop("volumes: [data:/d], mem_reservation: 900g"),
 		},
 		"move": {
 			cause: cause.Moves, want: "from node n1 to n2", lift: "--allow-moves",

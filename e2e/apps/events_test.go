@@ -111,7 +111,7 @@ func (s *scenario) untilAllAffected(t *testing.T, do func(*testbed.Node)) {
 // drain waits for the applications that can move. The others must keep working until the drain is forced.
 func (s *scenario) drain(t *testing.T) {
 	s.untilAllAffected(t, func(n *testbed.Node) {
-		must(t, s.via.Do(t.Context(), "node", "drain", "--detach", n.Name))
+		must(t, s.via.Do(t.Context(), "node", "drain", "--detach", "--yes", n.Name))
 		s.each(t, func(ctx context.Context, a *application) error {
 			if a.pinned {
 				return nil

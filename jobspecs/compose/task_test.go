@@ -88,12 +88,12 @@ func TestLimitsAndReservations(t *testing.T) {
 		want      string // reserved memory, memory_hard_limit, reserved millicores, cpu_cfs_quota
 		fitsQuota bool
 	}{
-		{"", "128 -1 0 <nil>", false},
+		{"", "10 -1 0 <nil>", false},
 		{"mem_reservation: 64m", "64 -1 0 <nil>", false},
 		{"mem_reservation: 64m, mem_limit: 1g", "64 1024 0 <nil>", false},
 		{"mem_reservation: 6m, mem_limit: 8m", "10 <nil> 0 <nil>", true},
-		{"mem_limit: 1g, cpus: 1.5", "1024 <nil> 0 150000", true},
-		{"deploy: {resources: {limits: {cpus: 2}, reservations: {cpus: 0.25}}}", "128 -1 250 200000", false},
+		{"mem_limit: 1g, cpus: 1.5", "10 1024 0 150000", false},
+		{"deploy: {resources: {limits: {cpus: 2}, reservations: {cpus: 0.25}}}", "10 -1 250 200000", false},
 	} {
 		job, agent := jobWithKeys(t, c.keys)
 		task := job.TaskGroups[0].Tasks[0]

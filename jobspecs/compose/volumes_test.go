@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -157,5 +158,51 @@ func TestFillListsTheCopiedFiles(t *testing.T) {
 	}
 	if f := r.Fills[0]; f.InJob || fmt.Sprint(f.Copied) != "map[app.ini:a site/a.txt:a]" {
 		t.Errorf("got %+v", f)
+	}
+}
+
+func TestOnlyOutsidePathsMakeAQuestion(t *testing.T) {
+	_, err := Convert(t.Context(), mountingProject(t, "/srv/b:/a", "/srv/a:/a", "/srv/b:/b"))
+	if outside, ok := errors.AsType[*OutsidePathsError](err); !ok || fmt.Sprint(outside.Paths) != "[/srv/a /srv/b]" {
+		t.Errorf("got %#v", err)
+	}
+
+	_, err = Convert(t.Context(), mountingProject(t, "/srv/a:/a], restart: sometimes, dns: ["))
+	if _, ok := errors.AsType[*OutsidePathsError](err); ok || err == nil {
+		t.Errorf("with another refusal: got %#v", err)
+	}
+}
+
+func TestEmptyHiddenDirectoryInHomeNeedsNoChoice(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	if _, err := Convert(t.Context(), mountingProject(t, "~/media:/a")); err == nil {
+		t.Error("~/media needs no choice")
+	}
+
+	in := mountingProject(t, "~/.app/web:/a")
+	r, err := Convert(t.Context(), in)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	dir := filepath.Join(home, ".app/web")
+	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(dir+"/key", []byte{0}, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Convert(t.Context(), in); err == nil {
+		t.Error("a directory with files needs no choice")
+	}
+
+	in.Stored = parseChecked(t, in.Dir, r)
+	if again, err := Convert(t.Context(), in); err != nil || string(again.Job) != string(r.Job) {
+		t.Errorf("a checkout with files does not keep the volume: %v", err)
+	}
+}
+
+func TestDockerSocketIsListed(t *testing.T) {
+	r, err := Convert(t.Context(), mountingProject(t, "db:/a", "/var/run/docker.sock:/var/run/docker.sock"))
+	if err != nil || fmt.Sprint(r.UsesDocker) != "[s1]" {
+		t.Errorf("got %v, %v", r, err)
 	}
 }

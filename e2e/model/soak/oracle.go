@@ -38,7 +38,7 @@ func rules(want *jobgen.Job) []rule {
 	return []rule{
 		{progressRule, stepHasFinished}, {progressRule, sleepingGroupsWake}, {progressRule, findTasks},
 		{"replicas", replicasRun}, {"replicas", batchCompletes}, {"reruns", batchRunsOnce},
-		{"addresses", addressesAreUnique}, {"addresses", portsRespond},
+		{"addresses", addressesAreUnique}, {"addresses", portsRespond}, {"addresses", publishedPortsStay},
 		{"templates", templatesAreRendered}, {"volumes", volumesKeepData}, {"volumes", eachTask(volumeSettingsApply)},
 		{"volumes", eachTask(imageVolumeKeepsData)},
 		{"environment", eachTask(environmentIsSet)}, {"secrets", eachTask(secretIsDelivered)},

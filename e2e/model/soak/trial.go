@@ -34,6 +34,8 @@ type trial struct {
 	before     []Process    // the job's processes before the current step
 	ports      map[int]bool // every port that the job has bound or published
 	marked     []string     // the volumes to which checkMarker has written
+
+	anchors map[string]anchor // see publishedPortsStay
 }
 
 // newTrial returns a trial with a unique ID. Trials that run at the same time need different slots.
@@ -43,7 +45,7 @@ func (m *model) newTrial(s jobgen.Scenario, id, slot int) *trial {
 	site.VolumeGroup, site.Simulated = volumeGroup(), m.kernel == nil
 	steps := s.Steps()
 	return &trial{model: m, scenario: s, site: site, steps: steps, versions: make([]uint64, len(steps)),
-		ports: map[int]bool{}}
+		ports: map[int]bool{}, anchors: map[string]anchor{}}
 }
 
 func (t *trial) step() jobgen.Step { return t.steps[t.taken-1] }

@@ -16,6 +16,7 @@ func changes() []change {
 		{"pre-stop-command", 2, 1, func(e *editor) { t := e.task(); t.PreStop, t.PreStopCommand = true, true }},
 		{"task-dirs", 2, 1, func(e *editor) { toggle(&e.task().NoTaskDirs) }},
 		{"docker-defaults", 2, 1, func(e *editor) { toggle(&e.task().AsInDocker) }},
+		{"compose-port", 2, 1, addComposePort},
 		{"tmpfs", 2, 1, func(e *editor) { e.task().Tmpfs = oneOf(e, "exec", "noexec", "") }},
 		{"time-limit", 1, 0, setTimeLimit},
 		{"fail-on-timeout", 0, 8, func(e *editor) { toggle(&e.group.FailOnTimeout) }},
@@ -231,6 +232,13 @@ func routeDynamicPort(e *editor) {
 			p.Published, p.Static, p.NodeOnly = true, 0, false
 		}
 	}
+}
+
+// addComposePort publishes a port as a Compose service does, which keeps the group on its nodes.
+func addComposePort(e *editor) {
+	e.task().AsInDocker = true
+	p := e.port()
+	p.Published, p.Static = true, e.job.newID()
 }
 
 func renamePort(e *editor) {

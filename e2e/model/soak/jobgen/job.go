@@ -290,6 +290,11 @@ func (g *Group) Network(t *Task) string {
 	return "host"
 }
 
+// FollowsDocker reports whether the group is placed like a Compose service, and reserves no disk.
+func (g *Group) FollowsDocker() bool {
+	return slices.ContainsFunc(g.Tasks, func(t *Task) bool { return t.AsInDocker })
+}
+
 // HasStaticPort reports whether a node has room for only one of the group's allocations.
 func (g *Group) HasStaticPort() bool {
 	return slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Static != 0 })

@@ -88,6 +88,7 @@ func (f *file) group(g *Group) {
 	f.podBlock(g)
 	f.update(g)
 	f.scaling(g)
+	f.lineIf(g.FollowsDocker(), "ephemeral_disk {\nsize = 0\n}")
 	f.network(g)
 
 	for _, name := range g.Volumes {
@@ -241,7 +242,8 @@ func (f *file) task(g *Group, t *Task) {
 	f.line("task %q {\ndriver = %q", t.Name, t.Driver)
 	f.config(g, t)
 	f.env(g, t)
-	f.line("resources {\ncpu = 10\nmemory = 64\n}")
+	f.lineIf(!t.AsInDocker, "resources {\ncpu = 10\nmemory = 64\n}")
+	f.lineIf(t.AsInDocker, "resources {\ncpu = 1\nmemory = 64\n}")
 	f.lineIf(t.Sidecar != "", "lifecycle {\nhook = %q\nsidecar = true\n}", t.Sidecar)
 	f.lineIf(t.Literal, "expand_env = false")
 	f.preStop(t)
