@@ -60,8 +60,8 @@ func TestOptionsMeanWhatTheyMeanInDocker(t *testing.T) {
 		`entrypoint: []`:                        {`"entrypoint":[]`},
 		`command: ["", x]`:                      {`"args":["","x"]`},
 
-		`logging: {options: {max-size: 100m}}`:              {`"MaxFiles":1,"MaxFileSizeMB":100`, `"SizeMB":300`},
-		`logging: {options: {max-size: 1g, max-file: "3"}}`: {`"MaxFiles":3,"MaxFileSizeMB":99`, `"SizeMB":300`},
+		`logging: {options: {max-size: 100m}}`:              {`"MaxFiles":1,"MaxFileSizeMB":100`, `"SizeMB":0`},
+		`logging: {options: {max-size: 1g, max-file: "3"}}`: {`"MaxFiles":3,"MaxFileSizeMB":99`, `"SizeMB":0`},
 
 		`tmpfs: "/x:exec,uid=1,gid=2,mode=750,size=64k"`: {`{"exec":true,"gid":2,"mode":"0750","size":65536,"uid":1}`},
 	} {

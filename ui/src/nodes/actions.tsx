@@ -197,7 +197,7 @@ function MovedAddresses({ items }: { items: DrainMove[] }) {
     <>
       {items.map((m, i) => (
         <p class="loss" key={i}>
-          <b>{m.TaskGroup ? `Service ${m.TaskGroup} of ${m.JobID}` : "A service that you cannot see"} leaves the node.</b>
+          <b>{m.TaskGroup ? `Service ${m.TaskGroup} of ${m.JobID}` : "A hidden service"} leaves the node.</b>
           {m.Addresses?.length
             ? ` It stops answering at ${formatList(m.Addresses)}.`
             : m.HostNetwork && " It stops answering at the node's addresses."}

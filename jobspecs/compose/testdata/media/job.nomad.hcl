@@ -6,6 +6,10 @@ job "media" {
       max_surge = 0
     }
 
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
+    }
+
     network {
       mode = "host"
     }
@@ -79,7 +83,8 @@ job "media" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }
@@ -87,6 +92,10 @@ job "media" {
   group "vpn" {
     update {
       max_surge = 0
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -176,7 +185,8 @@ job "media" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
 
@@ -224,7 +234,8 @@ job "media" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }

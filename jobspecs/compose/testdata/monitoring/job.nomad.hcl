@@ -6,6 +6,10 @@ job "monitoring" {
       max_surge = 0
     }
 
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
+    }
+
     network {
       mode       = "bridge"
       docker_dns = true
@@ -76,7 +80,8 @@ job "monitoring" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }
@@ -84,6 +89,10 @@ job "monitoring" {
   group "grafana" {
     update {
       max_surge = 0
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -181,7 +190,8 @@ job "monitoring" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }

@@ -21,6 +21,10 @@ job "options" {
       max_surge = 0
     }
 
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
+    }
+
     network {
       mode       = "bridge"
       docker_dns = true
@@ -165,7 +169,8 @@ EOT
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
 
         device "nvidia/gpu" {
           count = 2
@@ -183,6 +188,10 @@ EOT
 
     update {
       no_fallback = true
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -220,7 +229,8 @@ EOT
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
 
       logs {
@@ -233,6 +243,10 @@ EOT
     update {
       no_fallback = true
       max_surge   = 0
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -277,7 +291,8 @@ EOT
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
 
       logs {

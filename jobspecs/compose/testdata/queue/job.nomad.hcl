@@ -6,6 +6,10 @@ job "thumbnails" {
       max_surge = 0
     }
 
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
+    }
+
     network {
       mode       = "bridge"
       docker_dns = true
@@ -63,7 +67,8 @@ job "thumbnails" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }
@@ -83,6 +88,10 @@ job "thumbnails" {
     reschedule {
       attempts = 5 # only if it was interrupted or could not start
       interval = "24h"
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -125,7 +134,8 @@ job "thumbnails" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
 
       logs {
@@ -166,6 +176,10 @@ job "thumbnails" {
     reschedule {
       delay     = "5s" # if it returns before its dependencies after an outage
       max_delay = "1m"
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -249,6 +263,10 @@ job "thumbnails" {
       max_delay = "1m"
     }
 
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
+    }
+
     network {
       mode       = "bridge"
       docker_dns = true
@@ -301,7 +319,8 @@ job "thumbnails" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
 
       logs {

@@ -28,6 +28,10 @@ job "shop" {
       max_surge        = 1
     }
 
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
+    }
+
     network {
       mode       = "bridge"
       docker_dns = true
@@ -53,11 +57,12 @@ job "shop" {
       expand_env   = false
 
       config {
-        image           = "shop-web:1"
-        docker_defaults = true
-        mount_task_dirs = false
-        security_opt    = ["no-new-privileges=false"]
-        cpu_cfs_quota   = 50000 # cpus: 0.5
+        image             = "shop-web:1"
+        docker_defaults   = true
+        mount_task_dirs   = false
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = 256
+        cpu_cfs_quota     = 50000 # cpus: 0.5
       }
 
       env {
@@ -83,7 +88,8 @@ job "shop" {
       }
 
       resources {
-        memory = "256MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }
@@ -91,6 +97,10 @@ job "shop" {
   group "db" {
     update {
       max_surge = 0
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -168,7 +178,8 @@ job "shop" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }
@@ -177,6 +188,10 @@ job "shop" {
     update {
       no_fallback = true
       max_surge   = 0
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -235,7 +250,8 @@ job "shop" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }

@@ -13,6 +13,10 @@ job "shop" {
       auto_revert      = true
     }
 
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
+    }
+
     network {
       mode       = "bridge"
       docker_dns = true
@@ -63,11 +67,12 @@ job "shop" {
       expand_env   = false
 
       config {
-        image           = "shop-web:1"
-        docker_defaults = true
-        mount_task_dirs = false
-        security_opt    = ["no-new-privileges=false"]
-        cpu_cfs_quota   = 50000 # cpus: 0.5
+        image             = "shop-web:1"
+        docker_defaults   = true
+        mount_task_dirs   = false
+        security_opt      = ["no-new-privileges=false"]
+        memory_hard_limit = 256
+        cpu_cfs_quota     = 50000 # cpus: 0.5
       }
 
       env {
@@ -93,7 +98,8 @@ job "shop" {
       }
 
       resources {
-        memory = "256MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
 
@@ -171,7 +177,8 @@ job "shop" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
 
@@ -225,7 +232,8 @@ job "shop" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }

@@ -12,6 +12,10 @@ job "wiki" {
       max_surge = 0
     }
 
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
+    }
+
     network {
       mode       = "bridge"
       docker_dns = true
@@ -97,7 +101,8 @@ job "wiki" {
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }
@@ -105,6 +110,10 @@ job "wiki" {
   group "database" {
     update {
       max_surge = 0
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -139,6 +148,7 @@ job "wiki" {
         healthcheck_optional = true
         mount_task_dirs      = false
         security_opt         = ["no-new-privileges=false"]
+        memory_hard_limit    = 1024
       }
 
       env {
@@ -170,7 +180,8 @@ job "wiki" {
       }
 
       resources {
-        memory = "1GiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }
@@ -179,6 +190,10 @@ job "wiki" {
     update {
       no_fallback = true
       max_surge   = 0
+    }
+
+    ephemeral_disk {
+      size = 0 # neither reserved nor limited
     }
 
     network {
@@ -244,7 +259,8 @@ EOT
       }
 
       resources {
-        memory = "128MiB"
+        cpu    = 1
+        memory = "10MiB"
       }
     }
   }
