@@ -92,6 +92,7 @@ func (m *move) run(ctx context.Context, steps func(context.Context) error) error
 
 	err := steps(running)
 	if err == nil {
+		m.removeOldReaders(context.WithoutCancel(ctx))
 		fmt.Fprintf(m.App.Out, "Project %q has moved to Drover.\nTo go back: %s\n", m.Job.ID,
 			m.backCommand(m.Job.Namespace, m.Job.ID))
 		return nil
@@ -114,6 +115,17 @@ func (m *move) run(ctx context.Context, steps func(context.Context) error) error
 	return err
 }
 
+// removeOldReaders deletes the readers of a killed move, which would keep Docker from deleting its volumes.
+func (m *move) removeOldReaders(ctx context.Context) {
+	var readers []string
+	for _, c := range m.all {
+		if c.Config.Labels[docker.ReaderLabel] == m.Job.ID {
+			readers = append(readers, c.ID)
+		}
+	}
+	_ = m.Engine.Remove(ctx, readers) // they do no other harm, and may be gone
+}
+
 // holdSignals keeps signals from ending the process until release is called, so that it can go back first. All but
 // SIGPIPE cancel the context. A closed connection raises that one too, so lost output is noticed by its write error.
 func (m *Mover) holdSignals(parent context.Context) (ctx context.Context, release func()) {
@@ -130,7 +142,7 @@ func (m *Mover) holdSignals(parent context.Context) (ctx context.Context, releas
 	go func() { // ends with ctx
 		select {
 		case received := <-signals:
-			cancel(fmt.Errorf("the move was interrupted by the signal %q: %w", received, context.Canceled))
+			cancel(fmt.Errorf("the move was interrupted by the signal %q", received))
 		case <-ctx.Done():
 		}
 	}()

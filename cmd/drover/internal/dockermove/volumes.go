@@ -18,7 +18,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/cmd/drover/internal/docker"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/taskconfig"
 )
@@ -63,17 +62,8 @@ func (m *move) createVolumes(ctx context.Context) error {
 	return m.apply.FillOthers(ctx, names)
 }
 
-// deleteLeftovers deletes the volumes and the readers of earlier moves.
+// deleteLeftovers deletes the volumes of earlier moves.
 func (m *move) deleteLeftovers(ctx context.Context) error {
-	var readers []string
-	for _, c := range m.all {
-		if c.Config.Labels[docker.ReaderLabel] == m.Job.ID {
-			readers = append(readers, c.ID)
-		}
-	}
-	m.Release(ctx)
-	_ = m.Engine.Remove(ctx, readers) // Release has just deleted those of this command
-
 	for _, v := range m.copies {
 		if v.existing == absent {
 			continue
