@@ -68,6 +68,19 @@ func TestEveryExampleIsTested(t *testing.T) {
 	}
 }
 
+// exampleCommands returns the commands in the first comment of an example.
+func exampleCommands(t *testing.T, file string) (commands []string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	must(t, err)
+	for line := range strings.Lines(string(text)) {
+		if command, ok := strings.CutPrefix(line, "#   "); ok {
+			commands = append(commands, strings.TrimSpace(command))
+		}
+	}
+	return commands
+}
+
 // scenario runs all applications on the servers of one cluster. A worker, which never fails, runs their clients.
 type scenario struct {
 	*cluster
@@ -109,13 +122,7 @@ func TestApplications(t *testing.T) {
 func (s *scenario) start(t *testing.T) {
 	for _, a := range s.apps {
 		a.dir = s.copyProject(t, "drover", filepath.Join(examples, a.name), a.file)
-		text, err := os.ReadFile(filepath.Join(a.dir, a.file))
-		must(t, err)
-		for line := range strings.Lines(string(text)) {
-			if command, ok := strings.CutPrefix(line, "#   "); ok {
-				a.commands = append(a.commands, strings.TrimSpace(command))
-			}
-		}
+		a.commands = exampleCommands(t, filepath.Join(a.dir, a.file))
 	}
 
 	s.each(t, func(ctx context.Context, a *application) error {

@@ -33,18 +33,31 @@ type layoutService struct {
 
 func (s layoutService) String() string { return s.project + "/" + s.name }
 
+// isSealed reports whether all networks of the service are internal.
+func (s layoutService) isSealed() bool {
+	return !slices.ContainsFunc(s.networks, func(name string) bool { return name != "sealed" && name != "joined" })
+}
+
 // generateLayout returns the services of two projects. The network "sealed" is internal, and "shared" is external.
+// "joined" is the first project's "sealed", which the second declares as external.
 func generateLayout(seed int) (all []layoutService) {
 	random := rand.New(rand.NewPCG(uint64(seed), 1))
 	for _, project := range []string{"shop", "blog"} {
 		project = sequenceName(seed) + "-" + project
+
+		// Docker creates only the networks that a service uses.
+		choices := []string{"default", "back", "sealed", "shared"}
+		if slices.ContainsFunc(all, func(s layoutService) bool { return slices.Contains(s.networks, "sealed") }) {
+			choices = append(choices, "joined")
+		}
+
 		for _, name := range []string{"web", "db", "worker"} {
-			networks := []string{"default", "back", "sealed", "shared"}
+			networks := slices.Clone(choices)
 			random.Shuffle(len(networks), func(i, k int) { networks[i], networks[k] = networks[k], networks[i] })
 			s := layoutService{project: project, name: name, networks: networks[:1+random.IntN(2)]}
 
 			// Docker ignores the ports of a service that has only internal networks.
-			if random.IntN(3) == 0 && !slices.Equal(s.networks, []string{"sealed"}) {
+			if random.IntN(3) == 0 && !s.isSealed() {
 				s.published = firstPort + seed%portRanges*portsPerSequence + len(all)
 			}
 			all = append(all, s)
@@ -77,6 +90,7 @@ func renderLayout(seed int, project string, all []layoutService) revision {
 	text, _ := json.Marshal(map[string]any{"services": services, "networks": map[string]any{ // plain data
 		"back": nil, "sealed": map[string]any{"internal": true},
 		"shared": map[string]any{"external": true, "name": sequenceName(seed)},
+		"joined": map[string]any{"external": true, "name": all[0].project + "_sealed"},
 	}})
 	return revision{
 		kind: "project", do: "create", project: project, builds: map[string]int{project: 0},
@@ -182,17 +196,22 @@ func (s *sequence) observeConnections(ctx context.Context, on *side, all []layou
 }
 
 func TestLayoutsCoverAllKindsOfServices(t *testing.T) {
-	var internal, partlyInternal, shared, published bool
-	for seed := 1; seed <= networkLayouts; seed++ {
-		for _, s := range generateLayout(seed) {
-			isSealed := slices.Contains(s.networks, "sealed")
-			internal = internal || (isSealed && len(s.networks) == 1)
-			partlyInternal = partlyInternal || (isSealed && len(s.networks) > 1)
-			shared, published = shared || slices.Contains(s.networks, "shared"), published || s.published != 0
-		}
+	kinds := map[string]func(layoutService) bool{
+		"internal":        func(s layoutService) bool { return slices.Equal(s.networks, []string{"sealed"}) },
+		"partly internal": func(s layoutService) bool { return slices.Contains(s.networks, "sealed") && !s.isSealed() },
+		"joined":          func(s layoutService) bool { return slices.Equal(s.networks, []string{"joined"}) },
+		"partly joined":   func(s layoutService) bool { return slices.Contains(s.networks, "joined") && !s.isSealed() },
+		"shared":          func(s layoutService) bool { return slices.Contains(s.networks, "shared") },
+		"published":       func(s layoutService) bool { return s.published != 0 },
 	}
 
-	if !internal || !partlyInternal || !shared || !published {
-		t.Errorf("internal %t, partly %t, shared %t, published %t", internal, partlyInternal, shared, published)
+	var all []layoutService
+	for seed := 1; seed <= networkLayouts; seed++ {
+		all = append(all, generateLayout(seed)...)
+	}
+	for kind, matches := range kinds {
+		if !slices.ContainsFunc(all, matches) {
+			t.Errorf("no layout has a service of the kind %q", kind)
+		}
 	}
 }

@@ -134,7 +134,8 @@ func (s *sequence) describe(seed int) {
 }
 
 func (s *sequence) remove() {
-	for project := range s.applied {
+	// A layout's blog may have joined a network of its shop, so it goes first.
+	for _, project := range sortedKeys(s.applied) {
 		dir := filepath.Join(s.dir, project)
 		_, dockerErr := s.engine.shell(context.Background(), dir, "docker-compose down --remove-orphans")
 		_, err := s.cluster.shell(context.Background(), dir, "drover job stop --detach --namespace "+s.name+" "+project)

@@ -30,8 +30,8 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 
-	known := slices.Concat([]string{"applications", "docker", "kubernetes", composeEdits.String()},
-		names(applications()), names(projects()), names(stories()))
+	known := slices.Concat([]string{"applications", "docker", "kubernetes"}, names(applications()), names(projects()),
+		names([]part{composeEdits, composeNetworks, composeMove}), names(stories()))
 	for _, name := range selection() {
 		if !slices.Contains(known, name) {
 			fmt.Fprintf(os.Stderr, "RUN has the unknown name %q; use %s\n", name, strings.Join(known, ", "))

@@ -17,5 +17,8 @@ disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"
 END
 containerd --config "$dir/containerd.toml" &
 
-exec dockerd --host "unix://$dir/docker.sock" --data-root "$dir/data" --containerd /run/containerd/containerd.sock \
-  --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/$cgroup" "${@:3}"
+# SIGTERM restarts the engine, as an upgrade of its package does.
+while true; do
+  dockerd --host "unix://$dir/docker.sock" --data-root "$dir/data" --containerd /run/containerd/containerd.sock \
+    --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/$cgroup" "${@:3}"
+done
