@@ -116,9 +116,10 @@ func (c *cluster) copyProject(t *testing.T, user, source, file string) (dir stri
 	return dir
 }
 
-// shell runs commands as a user who is logged in to the cluster.
+// shell runs commands as a user who is logged in to the cluster. The user has no Docker, so that a first apply takes
+// nothing from the host's.
 func (c *cluster) shell(ctx context.Context, dir, commands string) (string, error) {
-	env := append(c.via.Env(), "PASSWORD="+c.password, "HOME="+c.Dir,
+	env := append(c.via.Env(), "PASSWORD="+c.password, "HOME="+c.Dir, "DOCKER_HOST=unix://"+c.Dir+"/none.sock",
 		"PATH="+filepath.Dir(c.Drover)+":"+os.Getenv("PATH"))
 	out, err := run(ctx, dir, env, "bash", "-ec", commands)
 	if err != nil {

@@ -15,15 +15,10 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// The numbers of the shops, after the two of moveApplications.
-const (
-	largeShop = iota + 2
-	unhealthyShop
-	firstInterruptedShop
-)
-
 // moveSteps names the steps of a move. The command prints the number of each before it begins.
-func moveSteps() []string { return []string{"images", "volumes", "stop", "copy", "policy", "ports", "start"} }
+func moveSteps() []string {
+	return []string{"images", "volumes", "stop", "copy", "policy", "ports", "start"}
+}
 
 func stepLine(step string) string {
 	return fmt.Sprintf("[%d/%d]", slices.Index(moveSteps(), step)+1, len(moveSteps()))

@@ -11,8 +11,23 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// composeMove selects the moves from Docker.
-const composeMove part = "docker/move"
+const (
+	// composeMove selects the moves from Docker.
+	composeMove part = "docker/move"
+
+	// engineByTCP is an address on the server. A move cannot tell it from a remote engine, and reads with `docker cp`.
+	engineByTCP = "tcp://127.0.0.1:2375"
+)
+
+// The numbers of the copies of testdata/move/shop.
+const (
+	localShop = iota
+	remoteShop
+	stoppedShop
+	largeShop
+	unhealthyShop
+	firstInterruptedShop
+)
 
 // moveLab has a server that also runs Docker. A worker runs the applications' clients, and must not get the projects.
 type moveLab struct {
@@ -52,7 +67,9 @@ func newMoveLab(t *testing.T) *moveLab {
 	c.pushImages(t)
 	lab := &moveLab{cluster: c, server: c.Nodes[0]}
 	docker.Machine, docker.Cgroup = lab.server.Machine, "docker-"+filepath.Base(c.Dir)
-	lab.engine = startEngineOn(t, c, docker)
+
+	// The agent looks for the first of these addresses.
+	lab.engine = startEngineOn(t, c, docker, "--host", "unix:///run/docker.sock", "--host", engineByTCP)
 
 	lab.clients = startClients(t, c)
 	must(t, c.via.Do(t.Context(), "node", "eligibility", "--enable", c.via.Name))
@@ -78,9 +95,10 @@ func forEach(t *testing.T, event string, all []*movedProject, do func(*movedProj
 }
 
 func (lab *moveLab) moveApplications(t *testing.T) {
-	shop, stopped := lab.newShop(t, 0), lab.newShop(t, 1)
+	shop, remote, stopped := lab.newShop(t, localShop), lab.newShop(t, remoteShop), lab.newShop(t, stoppedShop)
+	remote.env = []string{"DOCKER_HOST=" + engineByTCP}
 	running := []*movedProject{
-		shop,
+		shop, remote,
 		lab.newExample(t, "wordpress", map[string]string{"web": "", "php": "/var/www/html", "db": ""}),
 		lab.newExample(t, "mosquitto", map[string]string{"broker": ""}),
 		lab.newExample(t, "bind", map[string]string{"dns": ""}),
@@ -88,6 +106,7 @@ func (lab *moveLab) moveApplications(t *testing.T) {
 	all := append(slices.Clone(running), stopped)
 	forEach(t, "start on Docker", all, (*movedProject).startOnDocker)
 	lab.moveTags(t, shop)
+	remote.require(t, "apply without the flag", remote.checkApplyRefused(t.Context()))
 
 	// A project writes while it stops, so only one that is already stopped shows that the move writes nothing.
 	_, err := lab.engine.shell(t.Context(), stopped.dir, "docker-compose stop")
