@@ -176,7 +176,7 @@ APPS_CACHE ?= $(BIN)/apps
 APPS_PARTS = $(or $(shell echo '$(RUN)' | tr , ' '),applications docker kubernetes)
 .PHONY: test-apps
 
-test-apps: build ## take real servers through updates and failures, and compare with Docker and Kubernetes (RUN=docker, RUN=kubernetes, RUN=etcd,redis)
+test-apps: build ## take real servers through updates and failures, and compare with Docker and Kubernetes (RUN=docker, RUN=docker/move, RUN=kubernetes, RUN=etcd,redis)
 	@[ "$$(id -u)" = 0 ] || { echo "make test-apps runs containers; run it as root" >&2; exit 1; }
 	@WITH_APPS=1 WITH_REGISTRY=1 bash dist/deps.sh
 ifneq ($(filter kubernetes%,$(APPS_PARTS)),)

@@ -1,13 +1,11 @@
 package manual
 
 const (
-	composeCheck  = "compose.md: Check the project"
-	composeCopy   = "compose.md: Copy the data"
-	composeStart  = "compose.md: Start the project"
+	composeStart  = "compose.md: Start a new project"
 	composeUpdate = "compose.md: Update the project"
 )
 
-// migrateCompose follows compose.md, and checks that the database and the files arrive and survive an update.
+// migrateCompose follows compose.md, and checks that a restored database and the files arrive and survive an update.
 func migrateCompose(l *lab, _ section) {
 	dir := postgresDir(l)
 	members := l.form(inForeground, 3)
@@ -18,10 +16,11 @@ func migrateCompose(l *lab, _ section) {
 	m.writePageFiles("compose.md")
 	m.sh("echo DB_PASSWORD=sesame >.env && mkdir -m 755 html && echo ours >html/index.html && chmod 644 html/*")
 
-	// The project "old" takes the place of the one on Docker.
+	// The project "old" supplies the backup.
 	m.sh("drover apply -f compose.yml -p old --wait")
 	m.shows(`drover exec --task db old -- psql -U postgres -c 'CREATE TABLE orders AS SELECT 42'`, "SELECT 1")
 	m.sh("drover job stop old && drover volume export old_db >db.tar")
+	m.sh("drover volume create shop_db --node " + m.Name + " && drover volume import shop_db <db.tar")
 
 	get := "false"
 	for _, member := range members {
@@ -32,7 +31,7 @@ func migrateCompose(l *lab, _ section) {
 			`'PGPASSWORD=$POSTGRES_PASSWORD psql -h db -U postgres -Atc "TABLE orders"'`, `\A42$`)
 		m.shows(get, "^ours$")
 	}
-	m.follow(readSection(l.t, composeCheck, composeCopy, composeStart).runnable()...)
+	m.follow(readSection(l.t, composeStart)...)
 	intact()
 	m.follow(readSection(l.t, composeUpdate)...)
 	intact()

@@ -17,8 +17,6 @@ var notRun = map[string]string{
 	"ufw ":                        "needs ufw, which the test machines do not have",
 	"drover deploy . --name shop": "needs an application; the procedure own-application runs it",
 	"docker save":                 "needs Docker; the next line of its page imports the same kind of archive",
-	"docker compose stop":         "needs Docker; its procedure stops a copy of the project instead",
-	"docker run --rm -v":          "needs Docker; its procedure exports the same kind of archive",
 	"drover registry login":       "needs a registry on the internet; TestRegistryLogin of cmd/drover has its own",
 	"drover job update":           "needs a registry whose tags move; make test-peers has its own",
 	"systemctl reboot":            "needs systemd; make test-vm reboots a node",
@@ -35,6 +33,9 @@ var notRun = map[string]string{
 	"drover login drover.example.com": "needs an identity provider and a browser; make test-ui runs it",
 	"drover login eu.example.com":     "needs an identity provider; sso_regions_test.go of cmd/drover has its own",
 	"drover login us.example.com":     "needs an identity provider; sso_regions_test.go of cmd/drover has its own",
+
+	"drover apply -f . --from-docker": "needs Docker; make test-apps RUN=docker/move runs it",
+	"drover apply --back-to-docker":   "needs Docker; make test-apps RUN=docker/move runs it",
 
 	"drover agent move-containerd": "needs a host's containerd; TestMoveContainerd of e2e runs it",
 

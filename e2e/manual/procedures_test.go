@@ -49,7 +49,7 @@ func procedures() []procedure {
 		{"stateful", stateful, statefulSections},
 		{"own-application", ownApplication, appSections},
 		{"git", deployFromGit, gitSections},
-		{"compose", migrateCompose, []string{composeCheck, composeCopy, composeStart, composeUpdate}},
+		{"compose", migrateCompose, []string{composeStart, composeUpdate}},
 		{"tutorial", tutorial, tutorialSections},
 		{"sites", sites, []string{sitesCreate, sitesJob, sitesMore, sitesCheck}},
 		{"regions", regions, []string{regionsPair, regionsLogin, regionsView, regionsChanges, regionsRename}},
