@@ -188,6 +188,7 @@ ifneq ($(filter-out kubernetes%,$(APPS_PARTS)),)
 endif
 ifneq ($(filter-out kubernetes% docker/sequences docker/networks,$(APPS_PARTS)),)
 	@bash e2e/apps/testdata/images/base.sh $(abspath $(APPS_CACHE))
+	@bash e2e/apps/testdata/images/small.sh $(abspath $(APPS_CACHE))
 endif
 	DROVER_BIN=$(abspath $(BIN))/drover PEERS_BIN=$(abspath $(PEERS))/bin APPS_LAYER=$(abspath $(APPS_CACHE))/layer.tar.gz \
 	  APPS_RUN='$(RUN)' APPS_SEED='$(SEED)' APPS_SEQUENCES='$(SEQUENCES)' \

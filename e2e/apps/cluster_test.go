@@ -24,15 +24,15 @@ type cluster struct {
 	*testbed.Testbed
 	via      *testbed.Node // receives the commands
 	registry *testbed.Registry
-	base     v1.Layer
-	password string // of the registry and of every application
+	bases    map[string]v1.Layer // of the images that were pushed, by tag
+	password string              // of the registry and of every application
 }
 
 // newCluster returns a cluster of three servers whose registry has all images.
 func newCluster(t *testing.T, workers int) *cluster {
 	t.Helper()
 	c := startCluster(t, 3, workers, nil)
-	c.pushImages(t)
+	c.pushImages(t, baseLayer(), images())
 	return c
 }
 
@@ -42,7 +42,7 @@ func startCluster(t *testing.T, servers, workers int, prepare func(*testbed.Node
 	must(t, err)
 	t.Cleanup(func() { must(t, errors.Join(testbed.RemoveTraces(dir), os.RemoveAll(dir))) })
 
-	c := &cluster{password: rand.Text()}
+	c := &cluster{password: rand.Text(), bases: map[string]v1.Layer{}}
 	c.registry = &testbed.Registry{Dir: dir, User: "ci", Password: c.password}
 	c.Testbed, err = testbed.New(testbed.Options{Dir: dir, Drover: os.Getenv("DROVER_BIN"), Servers: servers,
 		Clients: workers, Driver: testbed.DriverContainerd, OwnDisks: true,
@@ -78,24 +78,24 @@ func (c *cluster) runJob(t *testing.T, text string) {
 	must(t, err)
 }
 
-func (c *cluster) pushImages(t *testing.T) {
+// pushImages pushes the first build of some images, on top of the layer in a file. Later builds get the same layer.
+func (c *cluster) pushImages(t *testing.T, file string, all []image) {
 	t.Helper()
-	layer, err := tarball.LayerFromFile(baseLayer())
+	layer, err := tarball.LayerFromFile(file)
 	must(t, err)
 
 	// The registry takes the layer from the first image's repository, which saves the other uploads.
-	first, err := name.NewTag(c.registry.Addr() + "/" + images()[0].tag)
+	first, err := name.NewTag(c.registry.Addr() + "/" + all[0].tag)
 	must(t, err)
-	c.base = &remote.MountableLayer{Layer: layer, Reference: first}
-
-	for _, i := range images() {
+	for _, i := range all {
+		c.bases[i.tag] = &remote.MountableLayer{Layer: layer, Reference: first}
 		c.push(t, i, 1)
 	}
 }
 
 func (c *cluster) push(t *testing.T, i image, build int) {
 	t.Helper()
-	img, err := i.build(c.base, build)
+	img, err := i.build(c.bases[i.tag], build)
 	must(t, err)
 	must(t, c.registry.PushImage(t.Context(), i.tag, img))
 }

@@ -50,6 +50,7 @@ func TestDockerMove(t *testing.T) {
 		}
 	})
 	t.Run("downtime", lab.measureDowntime)
+	t.Run("wordpress", lab.moveWordPress)
 }
 
 func newMoveLab(t *testing.T) *moveLab {
@@ -64,7 +65,8 @@ func newMoveLab(t *testing.T) *moveLab {
 	})
 
 	c := startCluster(t, 1, 1, nil)
-	c.pushImages(t)
+	c.pushImages(t, smallLayer(), imagesTagged("postgres:17", "redis:7", "eclipse-mosquitto:2", "clients:1",
+		"internetsystemsconsortium/bind9:9.18"))
 	lab := &moveLab{cluster: c, server: c.Nodes[0]}
 	docker.Machine, docker.Cgroup = lab.server.Machine, "docker-"+filepath.Base(c.Dir)
 
@@ -74,6 +76,10 @@ func newMoveLab(t *testing.T) *moveLab {
 	lab.clients = startClients(t, c)
 	must(t, c.via.Do(t.Context(), "node", "eligibility", "--enable", c.via.Name))
 	return lab
+}
+
+func imagesTagged(tags ...string) []image {
+	return slices.DeleteFunc(images(), func(i image) bool { return !slices.Contains(tags, i.tag) })
 }
 
 // forEach calls do for all projects at once, and ends the test if any call fails.
@@ -99,7 +105,6 @@ func (lab *moveLab) moveApplications(t *testing.T) {
 	remote.env = []string{"DOCKER_HOST=" + engineByTCP}
 	running := []*movedProject{
 		shop, remote,
-		lab.newExample(t, "wordpress", map[string]string{"web": "", "php": "/var/www/html", "db": ""}),
 		lab.newExample(t, "mosquitto", map[string]string{"broker": ""}),
 		lab.newExample(t, "bind", map[string]string{"dns": ""}),
 	}
@@ -117,6 +122,30 @@ func (lab *moveLab) moveApplications(t *testing.T) {
 	forEach(t, "read Docker's data", running, (*movedProject).rememberDockerData)
 	forEach(t, "check the move", all, (*movedProject).checkOnDrover)
 
+	lab.restartAndReboot(t, all)
+	forEach(t, "compare Docker's data", all, (*movedProject).checkDockerData)
+	forEach(t, "go back", running, (*movedProject).goBack)
+}
+
+// moveWordPress moves a project whose images have the large layer, and whose services depend on each other's health.
+func (lab *moveLab) moveWordPress(t *testing.T) {
+	lab.pushImages(t, baseLayer(), imagesTagged("nginx:1.27", "wordpress:6-fpm", "mariadb:10.11"))
+	ctx := t.Context()
+	p := lab.newExample(t, "wordpress", map[string]string{"web": "", "php": "/var/www/html", "db": ""})
+	p.require(t, "start on Docker", p.startOnDocker(ctx))
+
+	p.require(t, "move", p.move(ctx))
+	p.require(t, "read Docker's data", p.rememberDockerData(ctx))
+	p.require(t, "check the move", p.checkOnDrover(ctx))
+
+	lab.restartAndReboot(t, []*movedProject{p})
+	p.require(t, "compare Docker's data", p.checkDockerData(ctx))
+	p.require(t, "go back", p.goBack(ctx))
+}
+
+// restartAndReboot checks that Drover keeps serving moved projects after a restart of Docker, and after a reboot.
+func (lab *moveLab) restartAndReboot(t *testing.T, all []*movedProject) {
+	t.Helper()
 	lab.engine.restart(t)
 	forEach(t, "restart Docker", all, (*movedProject).checkOnDrover)
 
@@ -126,9 +155,6 @@ func (lab *moveLab) moveApplications(t *testing.T) {
 	lab.engine.start(t)
 	must(t, lab.server.StartAgent())
 	forEach(t, "reboot", all, (*movedProject).checkOnDrover)
-
-	forEach(t, "compare Docker's data", all, (*movedProject).checkDockerData)
-	forEach(t, "go back", running, (*movedProject).goBack)
 }
 
 // moveTags gives every tag a newer build than the containers run. Docker has two of those, as after a
@@ -136,7 +162,9 @@ func (lab *moveLab) moveApplications(t *testing.T) {
 func (lab *moveLab) moveTags(t *testing.T, shop *movedProject) {
 	t.Helper()
 	for _, i := range images() {
-		lab.push(t, i, 2)
+		if lab.bases[i.tag] != nil {
+			lab.push(t, i, 2)
+		}
 	}
 
 	_, err := lab.engine.shell(t.Context(), shop.dir, fmt.Sprintf(`docker pull %s/redis:7

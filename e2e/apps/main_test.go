@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -20,6 +21,9 @@ const patience = 4 * time.Minute
 
 // baseLayer returns the path of the file that testdata/images/base.sh builds.
 func baseLayer() string { return os.Getenv("APPS_LAYER") }
+
+// smallLayer returns the path of the file that testdata/images/small.sh builds.
+func smallLayer() string { return filepath.Join(filepath.Dir(baseLayer()), "small.tar.gz") }
 
 // selection returns the names of the parts, applications, projects and stories to run. None means all.
 func selection() []string { return strings.Fields(strings.ReplaceAll(os.Getenv("APPS_RUN"), ",", " ")) }
