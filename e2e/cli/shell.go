@@ -73,7 +73,7 @@ func (r *shellRunner) setEnv() error {
 	}
 	r.env = []string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + r.tmp, "TMP=" + r.tmp, "HELLO=" + r.opts.hello, "TERM=xterm",
-		"TZ=UTC", "LC_ALL=C.UTF-8",
+		"TZ=UTC", "LC_ALL=C.UTF-8", testbed.NoDocker,
 		"CLI_STORIES=" + self,
 		"HOSTIP=" + r.bed.Wire.HostIP().String(), "M1IP=" + r.bed.Nodes[0].IP.String(),
 	}

@@ -326,13 +326,16 @@ func (n *Node) PowerOn() error {
 // Reboot powers the machine off and on.
 func (n *Node) Reboot() error { return errors.Join(n.PowerOff(), n.PowerOn()) }
 
+// NoDocker is the environment variable that keeps a first apply from consulting the host's Docker.
+const NoDocker = "DOCKER_HOST=unix:///nonexistent/docker.sock"
+
 // Drover runs the CLI on the host against this node's agent and returns its combined output.
 func (n *Node) Drover(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, n.bed.Drover, args...)
 	if n.Site != nil {
 		cmd = exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + n.NetNS()}, cmd.Args...)...)
 	}
-	cmd.Env = append(os.Environ(), n.Env()...)
+	cmd.Env = append(append(os.Environ(), NoDocker), n.Env()...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

@@ -104,7 +104,7 @@ func TestClientsDoNotLinkTheAgent(t *testing.T) {
 	folders := strings.Fields("cmd config jobspecs status api state ui dist internal")
 	packages := strings.Fields(`health/affected health/preflight
 		apply/jobchange apply/git/forge apply/git/gitapply apply/git/gitfetch apply/git/stacksource
-		images volumes/imagevolume volumes/snaprestore regions nodes/machineid upgrade
+		images images/pinning volumes/imagevolume volumes/snaprestore regions nodes/machineid upgrade
 		auth auth/hostaccess auth/sso/ruleflags auth/trust`)
 
 	for _, system := range []string{"darwin", "windows"} {

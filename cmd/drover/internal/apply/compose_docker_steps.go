@@ -101,7 +101,8 @@ func (m *moveSteps) Wait(ctx context.Context) error {
 	options := &job.MonitorOptions{Timeout: m.o.timeout}
 
 	var err error
-	if j := m.o.storedProject; m.registered == nil {
+	if m.registered == nil {
+		j := m.o.storedProject
 		stored := &api.JobRegisterResponse{Namespace: j.Namespace, ID: j.ID, Version: j.Version}
 		err = options.Monitor(ctx, m.a, m.c, stored, time.Now())
 	} else {

@@ -258,7 +258,9 @@ func (m *Mover) forget(ctx context.Context, r *record) error {
 			unneeded = append(unneeded, c.ID)
 		}
 	}
-	if errs = append(errs, err, m.Engine.Remove(ctx, unneeded)); len(r.Volumes) > 0 {
+	errs = append(errs, err, m.Engine.Remove(ctx, unneeded))
+
+	if len(r.Volumes) > 0 {
 		errs = append(errs, m.save(ctx, r, returned))
 	}
 	return errors.Join(errs...)

@@ -184,7 +184,8 @@ func (w *world) survey() *Survey {
 	}
 
 	j.Namespace = api.DefaultNamespace
-	p.Job, p.Stored, p.Fills, p.Builds = j, w.job, r.Fills, r.Builds
+	p.Job, p.Stored = j, w.job
+	p.Fills, p.Builds = r.Fills, r.Builds
 	if w.last, err = w.mover().Survey(w.t.Context(), p); err != nil {
 		w.t.Fatal(err)
 	}
@@ -396,7 +397,8 @@ func (c fakeCluster) JobAllocations(context.Context, string, api.QueryOptions) (
 
 func (c fakeCluster) StopJob(_ context.Context, _ string, purge bool, _ api.WriteOptions) (*api.WriteResponse, error) {
 	return nil, c.do(fmt.Sprint("stop job purge=", purge), func() error {
-		if c.job.Stop = true; purge {
+		c.job.Stop = true
+		if purge {
 			c.job = nil
 		}
 		return nil

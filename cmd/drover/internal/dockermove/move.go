@@ -261,7 +261,8 @@ func (m *move) start(ctx context.Context) error {
 	// A canceled request could register the job after going back has found none.
 	err := m.apply.Submit(context.WithoutCancel(ctx))
 	refused := errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrForbidden)
-	if m.submitted = !refused; err != nil {
+	m.submitted = !refused
+	if err != nil {
 		return err
 	}
 	return m.await(ctx)

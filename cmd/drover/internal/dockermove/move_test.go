@@ -8,11 +8,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,7 +30,7 @@ var operations = []string{
 }
 
 func inWorld(t *testing.T, name string, test func(*testing.T, *world)) {
-	t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, newWorld(t)) }) })
+	t.Run(name, func(t *testing.T) { simtime.Test(t, func(t *testing.T) { test(t, newWorld(t)) }) })
 }
 
 func (w *world) must(err error) {
@@ -91,7 +91,8 @@ func TestMove(t *testing.T) {
 		w.project.Yes, w.answers = false, "n\n"
 		w.wantError(w.move(), "nothing was moved")
 		w.project.DryRun = true
-		if w.must(w.move()); len(w.log) > 0 {
+		w.must(w.move())
+		if len(w.log) > 0 {
 			t.Errorf("got %q", w.log)
 		}
 	})
@@ -100,7 +101,8 @@ func TestMove(t *testing.T) {
 		w.container("web").State.Running = false
 		w.must(w.move())
 		w.isTaken = false
-		if w.must(w.back()); w.docker() != "db:true:always web:false:always " {
+		w.must(w.back())
+		if w.docker() != "db:true:always web:false:always " {
 			t.Errorf("got %s", w.docker())
 		}
 	})
@@ -146,7 +148,8 @@ func TestFailureGoesBack(t *testing.T) {
 
 	inWorld(t, "a container is replaced after the plan", func(t *testing.T, w *world) {
 		w.before["import"] = func() { w.container("db").ID = "other" }
-		if w.wantError(w.move(), "changed since the plan"); slices.Contains(w.log, "stop web") {
+		w.wantError(w.move(), "changed since the plan")
+		if slices.Contains(w.log, "stop web") {
 			t.Errorf("got %q", w.log)
 		}
 	})

@@ -72,7 +72,8 @@ func readRecord(all []docker.Container, project string) (*record, error) {
 		if err := json.Unmarshal([]byte(c.Config.Labels[recordLabel]), r); err != nil {
 			return nil, fmt.Errorf("Docker's container %s has an invalid record of a move: %w", c.Title(), err)
 		}
-		if notes = append(notes, c.ID); newest == nil || r.Serial > newest.Serial {
+		notes = append(notes, c.ID)
+		if newest == nil || r.Serial > newest.Serial {
 			newest = r
 		}
 	}

@@ -129,7 +129,8 @@ func (m *Mover) Survey(ctx context.Context, p Project) (*Survey, error) {
 	for _, v := range volumes {
 		s.volumes[v.Name] = v
 	}
-	if s.containers = s.servicesIn(s.all); !s.Found() {
+	s.containers = s.servicesIn(s.all)
+	if !s.Found() {
 		return s, nil
 	}
 
@@ -137,7 +138,8 @@ func (m *Mover) Survey(ctx context.Context, p Project) (*Survey, error) {
 	if s.previous, err = readRecord(s.all, p.Job.ID); err != nil {
 		return nil, err
 	}
-	if s.cluster = m.clusterID(ctx); s.previous != nil && s.previous.isFor(s.cluster, p.Job.Namespace) {
+	s.cluster = m.clusterID(ctx)
+	if s.previous != nil && s.previous.isFor(s.cluster, p.Job.Namespace) {
 		s.earlier = s.previous
 	}
 

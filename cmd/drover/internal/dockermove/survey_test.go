@@ -173,7 +173,8 @@ func TestFirstApply(t *testing.T) {
 	} {
 		inWorld(t, name, func(t *testing.T, w *world) {
 			c.change(w)
-			if err := w.survey().CheckFirst(t.Context(), c.startEmpty); c.want == "" {
+			err := w.survey().CheckFirst(t.Context(), c.startEmpty)
+			if c.want == "" {
 				w.must(err)
 			} else {
 				w.wantError(err, c.want)
