@@ -39,7 +39,7 @@ func (m *Mover) GoBack(ctx context.Context, project string, force bool) error {
 	case err != nil:
 		return err
 	case r == nil:
-		return fmt.Errorf("Docker has no record of a move of project %q\n  Select the engine that it has moved from "+
+		return fmt.Errorf("no move of project %q is recorded in Docker\n  Select the engine that it has moved from "+
 			"with DOCKER_HOST. If its containers were deleted, run `drover job delete %[1]s` and "+
 			"`docker compose up -d`", project)
 	case r.Phase == returned:
@@ -75,7 +75,7 @@ func (m *Mover) goBack(ctx context.Context, r *record, submitted bool, out io.Wr
 
 	if submitted {
 		if err := m.deleteJob(ctx, r, out); err != nil {
-			return fmt.Errorf("Docker's project was not started, because job %q may still be running: %w\n  %s\n  If "+
+			return fmt.Errorf("job %q may still be running, so Docker's project was not started: %w\n  %s\n  If "+
 				"the cluster is gone, run:%s", r.Project, err, again, r.manualCommands())
 		}
 	}
@@ -84,7 +84,7 @@ func (m *Mover) goBack(ctx context.Context, r *record, submitted bool, out io.Wr
 			m.App.Warnf("%s may still be Drover's: %v", describePorts(r.Ports), err)
 		}
 		if err := m.restore(ctx, r); err != nil {
-			return fmt.Errorf("Docker's project has not started: %w\n  %s", err, again)
+			return fmt.Errorf("the project has not started on Docker: %w\n  %s", err, again)
 		}
 	}
 

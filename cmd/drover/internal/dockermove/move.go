@@ -189,7 +189,7 @@ func (m *move) stop(ctx context.Context) error {
 	}
 	same := func(a, b docker.Container) bool { return a.ID == b.ID && a.Restart() == b.Restart() }
 	if !slices.EqualFunc(m.servicesIn(now), m.containers, same) {
-		return errors.New("Docker's containers have changed since the plan was made; run the command again")
+		return errors.New("the containers in Docker have changed since the plan was made; run the command again")
 	}
 
 	m.record.Ports = sortedSet(m.record.Ports, m.ports.reserved)

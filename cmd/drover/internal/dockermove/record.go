@@ -70,7 +70,7 @@ func readRecord(all []docker.Container, project string) (*record, error) {
 
 		r := &record{}
 		if err := json.Unmarshal([]byte(c.Config.Labels[recordLabel]), r); err != nil {
-			return nil, fmt.Errorf("Docker's container %s has an invalid record of a move: %w", c.Title(), err)
+			return nil, fmt.Errorf("container %s has an invalid record of a move: %w", c.Title(), err)
 		}
 		notes = append(notes, c.ID)
 		if newest == nil || r.Serial > newest.Serial {

@@ -182,7 +182,7 @@ func (s *Survey) notFound() error {
 			hint = "It runs this directory under another name; add -p " + c.Config.Labels[projectLabel]
 		}
 	}
-	return fmt.Errorf("Docker on %s has no project %q\n  %s", s.info.Name, s.Job.ID, hint)
+	return fmt.Errorf("the Docker on %s has no project %q\n  %s", s.info.Name, s.Job.ID, hint)
 }
 
 // findNode reads the nodes, and finds Docker's machine among them.
