@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/e2e/testbed"
@@ -119,6 +120,9 @@ func (lab *moveLab) moveApplications(t *testing.T) {
 	must(t, stopped.rememberDockerData(t.Context()))
 	forEach(t, "move", all, (*movedProject).move)
 	must(t, stopped.checkDockerData(t.Context()))
+	if strings.Contains(shop.output, "drover volume create") {
+		t.Errorf("the move advises creating a volume that it copies:\n%s", shop.output)
+	}
 	forEach(t, "read Docker's data", running, (*movedProject).rememberDockerData)
 	forEach(t, "check the move", all, (*movedProject).checkOnDrover)
 

@@ -30,6 +30,8 @@ func noteIDs(r *compose.Result) (ids []string) {
 	return ids
 }
 
+func isVolumeCreate(command string) bool { return strings.HasPrefix(command, "drover volume create ") }
+
 // explainProject prints the project's new notes, or with --dry-run, all of them.
 func (o *applyOptions) explainProject(a *cli.App) {
 	all := o.project
@@ -43,6 +45,11 @@ func (o *applyOptions) explainProject(a *cli.App) {
 		fresh.Agent, omitted = nil, 1
 	}
 	for _, n := range all.Notes {
+		// A move fills the external volumes that Docker has, and its checklist names the others.
+		if o.docker.move && slices.ContainsFunc(n.Run, isVolumeCreate) {
+			continue
+		}
+
 		keys := slices.DeleteFunc(strings.Split(n.At, ", "), func(k string) bool { return printed[noteID(k, n.Text)] })
 		if len(keys) > 0 {
 			n.At = strings.Join(keys, ", ")

@@ -15,14 +15,15 @@ import (
 	"testing"
 )
 
-// fakeProgram sends the file "archive" for cp, and then fails if the file "broken" exists.
+// fakeProgram sends the file "archive" for cp, and then fails if the file "broken" exists. The file "deleted"
+// makes one create fail.
 const fakeProgram = `#!/bin/sh
 dir=$(dirname "$0")
 echo "$*" >>"$dir/log"
 case $1 in
 info) cat "$dir/info" ;;
 image) echo '[{"Id": "sha256:1"}]' ;;
-create) echo reader ;;
+create) if rm "$dir/deleted" 2>/dev/null; then exit 1; fi; echo reader ;;
 run) exit 127 ;;
 cp) cat "$dir/archive"; [ ! -e "$dir/broken" ] || { echo lost >&2; exit 1; } ;;
 esac
@@ -63,6 +64,14 @@ func (m machine) engine() *Engine {
 		m.t.Fatal(err)
 	}
 	return e
+}
+
+func TestCreateOutlastsDeletedImage(t *testing.T) {
+	m := newMachine(t)
+	m.write("deleted", "")
+	if _, err := m.engine().CreateNote(t.Context(), "note", nil); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestNoEngineStartsNoProgram(t *testing.T) {

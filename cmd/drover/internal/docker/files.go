@@ -27,6 +27,8 @@ const (
 	mountPoint = "/drover-from"
 	bufferSize = 256 << 10
 
+	createAttempts = 3
+
 	// notOfProject overrides the label that a container would inherit from an image that Compose has built.
 	notOfProject = "com.docker.compose.project="
 )
@@ -79,13 +81,24 @@ func (e *Engine) CreateNote(ctx context.Context, name string, labels map[string]
 }
 
 func (e *Engine) create(ctx context.Context, flags ...string) (id string, err error) {
-	if err := e.ensureImage(ctx); err != nil {
-		return "", err
-	}
-
 	// The engine would finish a canceled request, and the caller would not know of the container.
+	lasting := context.WithoutCancel(ctx)
 	args := slices.Concat([]string{"create", "--network", "none"}, flags, []string{emptyImage, "/none"})
-	return e.output(context.WithoutCancel(ctx), args...)
+
+	// The move of another project may delete the image in between.
+	for range createAttempts {
+		if err := e.ensureImage(ctx); err != nil {
+			return "", err
+		}
+		if id, err = e.output(lasting, args...); err == nil {
+			break
+		}
+
+		e.image.Lock()
+		e.hasImage = false
+		e.image.Unlock()
+	}
+	return id, err
 }
 
 // ensureImage creates an image without files. One of the project's could have a VOLUME, or be deleted.

@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/imageimport"
@@ -205,7 +206,7 @@ func (s *Survey) importBuild(ctx context.Context, to Importer, b *build, nodeID 
 	for _, name := range []string{name, name + "-ns"} {
 		var img *state.Image
 		save := func(w io.Writer) error { return s.Engine.Save(ctx, b.ID, w) }
-		err = pipe(save, func(r io.Reader) (err error) {
+		err = upload(ctx, 0, save, func(r io.Reader) (err error) {
 			img, err = to.Import(ctx, api.ImageImportRequest{Name: name, Source: source, NodeID: nodeID}, r)
 			return err
 		})
@@ -217,6 +218,15 @@ func (s *Survey) importBuild(ctx context.Context, to Importer, b *build, nodeID 
 		}
 	}
 	return "", err
+}
+
+// upload is pipe for a request to the cluster. It starts again while the agent is busy with other uploads, as when
+// several projects move at once. limit is that of retry.
+func upload(ctx context.Context, limit time.Duration, write func(io.Writer) error, send func(io.Reader) error) error {
+	return retry(ctx, limit, func() (bool, error) {
+		err := pipe(write, send)
+		return !errors.Is(err, api.ErrBusy), err
+	})
 }
 
 // pipe passes what write writes to read, and returns the error of the side that has failed first.

@@ -108,6 +108,19 @@ func TestMove(t *testing.T) {
 	})
 }
 
+func TestWaitsForBusyAgent(t *testing.T) {
+	for _, op := range []string{"import", "fill"} {
+		inWorld(t, op, func(t *testing.T, w *world) {
+			w.before[op] = func() {
+				w.fail[op] = api.ErrBusy
+				w.before[op] = func() { clear(w.fail) }
+			}
+			w.must(w.move())
+			w.wantMoved("16")
+		})
+	}
+}
+
 func TestFailureGoesBack(t *testing.T) {
 	for _, op := range slices.Compact(slices.Concat(operations[:len(operations)-1], []string{"read volume shop_db"})) {
 		inWorld(t, op+" fails", func(t *testing.T, w *world) {

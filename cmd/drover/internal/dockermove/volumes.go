@@ -161,7 +161,8 @@ func (m *move) copyVolumes(ctx context.Context) error {
 	}) {
 		copies.Go(func() error {
 			var result *api.VolumeReplaced
-			err := pipe(func(w io.Writer) error { return m.archive(ctx, v, w) }, func(r io.Reader) (err error) {
+			archive := func(w io.Writer) error { return m.archive(ctx, v, w) }
+			err := upload(ctx, m.Timeout, archive, func(r io.Reader) (err error) {
 				w := api.WriteOptions{Namespace: m.Job.Namespace}
 				result, err = m.Cluster.ImportVolume(ctx, v.name, io.TeeReader(r, bar), w)
 				return err
