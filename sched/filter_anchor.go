@@ -75,7 +75,7 @@ func (r anchoredElsewhere) remedy(_ *groupSpec, nodes []*candidateNode) (string,
 
 	condition, command := "to run elsewhere "+result, "node drain"
 	if r.node.Status != state.NodeStatusReady {
-		condition, command = "if it is gone for good and the service should run "+result, "node lost"
+		condition, command = "if it has failed permanently and the service should run "+result, "node lost"
 	}
 
 	_, action := obstacleOf(r.node)

@@ -38,6 +38,7 @@ type OutsidePathsError struct {
 	err   error
 }
 
+// Error names each directory, and the flag that decides about it.
 func (e *OutsidePathsError) Error() string { return e.err.Error() }
 
 // becomesVolume reports whether a path outside the project is kept in a volume.

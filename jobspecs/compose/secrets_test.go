@@ -238,7 +238,8 @@ func TestConversionTellsWherePasswordsAreFrom(t *testing.T) {
 func TestLoginLabelTakesHashesFromAVariable(t *testing.T) {
 	const project = "services: {web: {image: web, labels: " +
 		"['traefik.http.middlewares.login.basicauth.users=${DASHBOARD_PASSWORD}']}}"
-	for value, accepted := range map[string]bool{"ann:$apr1$H6uskkkW$IgXLP6ewTrSuBkTrqE8wj/": true, "ann:sesame": false} {
+	const hashed = "ann:$apr1$H6uskkkW$IgXLP6ewTrSuBkTrqE8wj/"
+	for value, accepted := range map[string]bool{hashed: true, "ann:sesame": false} {
 		in := inputToApply(t, map[string]string{"compose.yml": project, ".env": "DASHBOARD_PASSWORD='" + value + "'"})
 		if _, err := Convert(t.Context(), in); (err == nil) != accepted {
 			t.Errorf("%s: got %v", value, err)
