@@ -43,7 +43,7 @@ func TestApplyAsksOnceAboutOutsideDirectories(t *testing.T) {
 			", volumes: [/srv/media:/media, /var/run/docker.sock:/var/run/docker.sock]}}")
 
 		h.pipe("", "apply -f "+file, 1, "--host-paths volumes")
-		if x := h.runOnTerminal("v", "apply", "--detach", "-f", file); x.code != 0 || strings.Contains(x.out, "Kept") {
+		if x := h.runOnTerminal("v", "apply", "-f", file); x.code != 0 || strings.Contains(x.out, "Kept") {
 			t.Errorf("on a terminal: exit %d\n%s", x.code, x.out)
 		}
 		h.pipe("", "apply -f "+file, 0, "unchanged")
