@@ -147,7 +147,8 @@ type Job struct {
 	// CloseNetworks, and kept by its later versions and runs. From level 8 on.
 	NetworksClosed bool `json:",omitempty"`
 	// PortsOnAllAddresses publishes the ports without a host network on all addresses of the node, and not only on its
-	// main one. Set by the cluster, unless an earlier version had such a port without it. From level 8 on.
+	// main one. Set by the cluster for a Compose project, unless an earlier version had such a port without it. From
+	// level 8 on.
 	PortsOnAllAddresses bool `json:",omitempty"`
 	// KeptInternal lists the networks that stay internal after a revert to a version that does not record which are.
 	// Set by the cluster. From level 8 on.

@@ -8,8 +8,10 @@ import (
 )
 
 // publishesOnAllAddresses returns Job.PortsOnAllAddresses for the version j that follows old, which may be nil.
+// Only a Compose file means that by a port without an address. A job file's port may rely on a private main address.
 func (s *Snapshot) publishesOnAllAddresses(old, j *Job) bool {
-	if s.meta.Level < feature.AllAddresses || !j.hasPortWithoutAddress() {
+	isFromCompose := j.anyService((*Service).InProject)
+	if s.meta.Level < feature.AllAddresses || !isFromCompose || !j.hasPortWithoutAddress() {
 		return false
 	}
 

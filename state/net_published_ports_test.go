@@ -7,16 +7,20 @@ import (
 
 func publishingJob(id string, port int, hostNetwork string) *Job {
 	j := dockerDNSJob(id, 1)
+	group(j).Services[0].Meta = map[string]string{MetaNetworkPrefix + id + "_default": "db"}
 	group(j).Networks[0].DynamicPorts[0].HostNetwork = "default"
 	group(j).Networks[0].ReservedPorts = []Port{{Label: "static", Value: port, HostNetwork: hostNetwork}}
 	return j
 }
 
-func TestOnlyNewJobsPublishOnAllAddresses(t *testing.T) {
+func TestOnlyNewProjectsPublishOnAllAddresses(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: h.snap().LeadTerm(), Level: 7})
 	h.job(publishingJob("old", 8080, ""))
 	h.raise()
+
+	jobFile := publishingJob("file", 8084, "")
+	group(jobFile).Services[0].Meta = nil
 
 	for _, step := range []struct {
 		name string
@@ -27,7 +31,8 @@ func TestOnlyNewJobsPublishOnAllAddresses(t *testing.T) {
 		{"an edit", publishingJob("old", 8081, ""), false},
 		{"an address", publishingJob("old", 8081, "loopback"), false},
 		{"a revert", publishingJob("old", 8080, ""), false},
-		{"a new job", publishingJob("new", 8082, ""), true},
+		{"a job file", jobFile, false},
+		{"a new project", publishingJob("new", 8082, ""), true},
 		{"its next version", publishingJob("new", 8083, ""), true},
 	} {
 		step.job.PortsOnAllAddresses = !step.want // a request cannot set it

@@ -128,7 +128,7 @@ const (
 
 // Level 8 adds the fields and behavior marked "from level 8 on".
 const (
-	AllAddresses      = 8 // a new job's ports without a host network are published on all addresses of the node
+	AllAddresses      = 8 // a new project's ports without an address are published on all addresses of the node
 	BackupDefaults    = 8 // a new cluster takes snapshots of its state, and data without a backup is a problem
 	ClosedNetworks    = 8 // Compose networks block traffic, and new namespaces are isolated
 	ConsistentBackups = 8 // a backup records whether a directory changed while it was read
