@@ -9,10 +9,8 @@ import "github.com/drover-io/drover/state/feature"
 // service with the default size, which is only nominal, if the node has lost the space that the predecessor had. A
 // service that reserves nothing needs no predecessor, unless the disk is full.
 func (s *Snapshot) InheritsDisk(j *Job, g *TaskGroup, index int, nodeID string) bool {
-	if j.Type == JobTypeService && g.EphemeralDisk.SizeMB == 0 && s.meta.Level >= feature.UnreservedDisk {
-		if n := s.Node(nodeID); n != nil && n.Resources.DiskMB > 0 {
-			return true
-		}
+	if s.needsNoDisk(j, g, nodeID) {
+		return true
 	}
 
 	tiedToNode := j.Type == JobTypeSystem || g.KeepsData()
@@ -32,6 +30,16 @@ func (s *Snapshot) InheritsDisk(j *Job, g *TaskGroup, index int, nodeID string) 
 		}
 	}
 	return false
+}
+
+// needsNoDisk reports whether a service reserves no space, and the node's disk is not full.
+func (s *Snapshot) needsNoDisk(j *Job, g *TaskGroup, nodeID string) bool {
+	if j.Type != JobTypeService || g.EphemeralDisk.SizeMB != 0 || s.meta.Level < feature.UnreservedDisk {
+		return false
+	}
+
+	n := s.Node(nodeID)
+	return n != nil && n.Resources.DiskMB > 0
 }
 
 // lostDiskSpace reports whether an allocation's node no longer has the space for its reservation, but is not full.
