@@ -180,11 +180,12 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		Pause: c.runner.PauseWriters})
 	c.openTable()
 	var setSubnet func(api.PodNetwork)
+	var setLevel func(int)
 	if cfg.Simulated == nil {
 		c.pods = c.openPods()
 		c.pods.Describe(c.node)
 		c.describeFloatingIP(c.node)
-		setSubnet = c.pods.SetSubnet
+		setSubnet, setLevel = c.pods.SetSubnet, c.pods.SetLevel
 		c.edge = c.openEdge()
 	}
 	var setCertIndex func(uint64)
@@ -195,7 +196,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		Given: setSubnet, Certificates: setCertIndex, Removed: cfg.Removed, Region: c.setRegion,
 		NodeID: cfg.NodeID, Node: c.withConditions, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
-		MovePorts: c.runner.MovePorts,
+		MovePorts: c.runner.MovePorts, Level: setLevel,
 	})
 	c.describeDisk(c.node)
 	c.volumes.Generation = c.restoreGeneration

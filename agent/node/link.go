@@ -62,6 +62,7 @@ type Runner interface {
 // LinkConfig configures a Link.
 type LinkConfig struct {
 	Certificates func(index uint64) // receives the index of the last certificate change; must not block; may be nil
+	Level        func(level int)    // receives the cluster's feature level; must not block; may be nil
 	Region       func(name string)  // receives api.PollResponse.Region before any order; must not block; may be nil
 	MovePorts    func(*state.Node)  // see runtime.Runner.MovePorts; may be nil
 

@@ -215,6 +215,9 @@ func (l *Link) notifyAgent(resp *api.PollResponse) {
 	if l.cfg.Certificates != nil {
 		l.cfg.Certificates(resp.Certificates)
 	}
+	if l.cfg.Level != nil {
+		l.cfg.Level(resp.Level)
+	}
 	if l.cfg.Region != nil {
 		l.cfg.Region(resp.Region)
 	}

@@ -12,7 +12,16 @@ import (
 	"github.com/drover-io/drover/network/hostports"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/state/feature"
 )
+
+// SetLevel receives the cluster's feature level. Until it is raised, a rollback may start an agent that would take the
+// sockets of the holder's process for another program's.
+func (p *Pods) SetLevel(level int) {
+	if level >= feature.AllAddresses {
+		p.holder.AllowProcess()
+	}
+}
 
 // HeldPortSteps returns the setup step that releases the ports on which an allocation's tasks listen themselves, and
 // holds the published ones that the ingress had. It must follow Edge.Steps.

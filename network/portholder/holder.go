@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -52,6 +53,7 @@ const (
 type Holder struct {
 	cfg        Config
 	maxSockets int
+	mayLaunch  atomic.Bool
 
 	mu       sync.Mutex
 	process  process
@@ -94,6 +96,9 @@ func Open(cfg Config) *Holder {
 	return h
 }
 
+// AllowProcess lets the next call of Hold or Retry start the process. Until then, new sockets close with the agent.
+func (h *Holder) AllowProcess() { h.mayLaunch.Store(true) }
+
 // Hold binds the claimed ports, and releases all others except for the retained numbers. It returns the endpoints that
 // are other programs'. An endpoint that cannot be bound for any other reason is not among them, so that a job does not
 // lose its traffic; see Retry and Fault. The arguments and the result must not be modified.
@@ -114,12 +119,12 @@ func (h *Holder) Retry() (changed bool) {
 		return false
 	}
 
-	exited := !h.outdated && len(h.sockets) > 0 && !h.process.isRunning()
+	lacksProcess := h.mayLaunch.Load() && !h.outdated && len(h.sockets) > 0 && !h.process.isRunning()
 	failed := h.err != nil && time.Since(h.failedAt) >= failureRetryInterval
-	if !h.waiting && !exited && !failed {
+	if !h.waiting && !lacksProcess && !failed {
 		return false
 	}
-	h.outdated = h.outdated || exited
+	h.outdated = h.outdated || lacksProcess
 
 	before := h.denied
 	h.reconcile()
@@ -302,6 +307,10 @@ func (h *Holder) bindAll(wanted map[Endpoint]bool) (failure error) {
 
 func (h *Holder) updateProcess() {
 	if !h.outdated {
+		return
+	}
+	if h.process.conn == nil && !h.mayLaunch.Load() {
+		h.outdated = false
 		return
 	}
 	if h.process.conn == nil && len(h.sockets) > 0 && time.Now().Before(h.launchAt) {

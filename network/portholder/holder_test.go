@@ -42,6 +42,7 @@ var (
 func openIn(t *testing.T, dir string) *Holder {
 	h := Open(Config{Dir: filepath.Join(dir, Command), Log: hclog.NewNullLogger(),
 		Registry: hostports.NewRegistry(dir, netip.Addr{})})
+	h.AllowProcess()
 	t.Cleanup(func() { reboot(t, h) })
 	return h
 }
@@ -182,6 +183,27 @@ func TestManyPortsOutliveTheAgentAndTheProcess(t *testing.T) {
 	h.Hold(nil, map[int]bool{tcp.Number: true})
 	if len(h.Ports()) != 1 || canBind(t, tcp, first) {
 		t.Errorf("retained %v", h.Ports())
+	}
+}
+
+func TestPortClosesWithTheAgentUntilTheProcessIsAllowed(t *testing.T) {
+	for _, allowed := range []bool{false, true} {
+		h := openIn(t, t.TempDir())
+		h.mayLaunch.Store(false)
+		hold(t, h, claims{udp: onAll}, nil)
+
+		if allowed {
+			h.AllowProcess()
+		}
+		h.Retry()
+		if canBind(t, udp, first) {
+			t.Errorf("allowed %t: the agent does not hold the port", allowed)
+		}
+
+		if err := h.Close(); err != nil || canBind(t, udp, first) == allowed {
+			t.Errorf("allowed %t: without the agent, the port is free: %t (%v)", allowed, allowed, err)
+		}
+		reboot(t, Open(h.cfg))
 	}
 }
 
