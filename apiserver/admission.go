@@ -117,7 +117,7 @@ func (c *call) admit(cmd state.Command) error {
 	if err := errs.First(checkKeepsData(snap, cmd), admitRevertedVolumes(snap, cmd)); err != nil {
 		return err
 	}
-	if err := errs.First(c.admitRevertedImages(snap, cmd), c.admitGuardedRoutes(snap, cmd)); err != nil {
+	if err := errs.First(c.admitRevertedImages(snap, cmd), admitGuardedRoutes(snap, cmd)); err != nil {
 		return err
 	}
 	return c.admitJobMemory(snap, cmd)

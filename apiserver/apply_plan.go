@@ -184,7 +184,7 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	// An apply gets these answers when it is proposed.
 	cmd := d.trial()
 	after, err := tryCommand(d.before, cmd)
-	err = errs.First(err, c.admitConfined(d.before, cmd), c.admitGuardedRoutes(d.before, cmd),
+	err = errs.First(err, c.admitConfined(d.before, cmd), admitGuardedRoutes(d.before, cmd),
 		checkRoutes(d.before, cmd, routedJobs(d.before, cmd)))
 	if err != nil {
 		return nil, applyError(err)

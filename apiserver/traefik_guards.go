@@ -1,8 +1,6 @@
 package apiserver
 
 import (
-	"fmt"
-
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/jobspecs/routers"
 	"github.com/drover-io/drover/state"
@@ -10,7 +8,7 @@ import (
 
 // admitGuardedRoutes refuses a command after which the ingress would serve a route without the restriction that
 // another project's Traefik puts on its entry point.
-func (c *call) admitGuardedRoutes(snap *state.Snapshot, cmd state.Command) error {
+func admitGuardedRoutes(snap *state.Snapshot, cmd state.Command) error {
 	switch cmd.(type) {
 	case state.StartExecJob, state.DispatchJob: // they repeat a job that was admitted
 		return nil
@@ -25,14 +23,9 @@ func (c *call) admitGuardedRoutes(snap *state.Snapshot, cmd state.Command) error
 		return nil
 	}
 
-	guarded, routed := "a project in namespace "+b.Guarded.Namespace, "a job in another namespace"
-	if c.canSeeJobs(b.Guarded.Namespace) {
-		guarded = fmt.Sprintf("project %q", b.Guarded.ID)
-	}
-	if c.canSeeJobs(b.Routed.Namespace) {
-		routed = fmt.Sprintf("service %q of job %q in namespace %s", b.Service, b.Routed.ID, b.Routed.Namespace)
-	}
 	return api.NewError(api.CodeConflict,
-		"in that job, "+b.Guard.Remedy()+", or stop it until then; or remove the setting from Traefik",
-		"the Traefik of %s has %s, but the built-in ingress would serve %s without that", guarded, b.Guard, routed)
+		"in that job, "+b.Guard.Remedy()+", or stop it until then; or remove the setting from Traefik, or delete "+
+			"that project",
+		"the Traefik of project %q has %s, but the built-in ingress would serve service %q of job %q without that",
+		b.Guarded.ID, b.Guard, b.Service, b.Routed.ID)
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // On Docker, a guard protects the routers of every container. The ingress does not apply it, so a project records its
-// guards, and the cluster accepts no router that would be served without them. Like middlewares, they count in their
-// job's namespace, and those of the default namespace count everywhere.
+// guards, and the cluster accepts no router that would be served without them. They count only in their job's
+// namespace, so that a tenant cannot block the applies of another.
 
 // Keys of Service.Meta that list guards in the form of Guard.String, separated by spaces.
 const (
@@ -70,8 +70,7 @@ func FindBypass(snap *state.Snapshot, jobs []*state.Job) *Bypass {
 func findNewBypass(snap *state.Snapshot, guarded *state.Job, g Guard, jobs []*state.Job) *Bypass {
 	isKnown := slices.Contains(guardsOf(snap.Job(guarded.Namespace, guarded.ID)), g)
 	for _, j := range jobs {
-		isInScope := guarded.Namespace == j.Namespace || guarded.Namespace == state.NamespaceDefault
-		if !isInScope || isSameJob(j, guarded) {
+		if j.Namespace != guarded.Namespace || j.ID == guarded.ID {
 			continue
 		}
 
