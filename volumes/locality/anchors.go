@@ -64,8 +64,11 @@ func isGivenUp(n *state.Node, a *state.Alloc) bool {
 		return true
 	}
 
-	// A finished drain leaves both. A node that is only ineligible, as during maintenance, keeps its services.
-	return n.Eligibility != state.NodeEligible && (a.TerminalDesired() || a.Migrate)
+	// A finished drain leaves an ineligible node and a stopped allocation. A node that is only ineligible, as during
+	// maintenance, keeps its services, also through a stop of their job.
+	code := a.StopCause().Code
+	isPaused := code == cause.JobStopped || code == cause.CountLowered
+	return n.Eligibility != state.NodeEligible && !isPaused && (a.TerminalDesired() || a.Migrate)
 }
 
 // IsEdited reports whether a job has changed an anchor's group while its node was up. The plan of that apply has

@@ -46,7 +46,7 @@ func writeMoves(w io.Writer, moves []state.DrainMove) error {
 	}
 
 	var text strings.Builder
-	text.WriteString("These services leave the node, and do not return to it:\n")
+	text.WriteString("These services leave the node if another can run them, and do not return to it:\n")
 	for _, m := range moves {
 		name := m.JobID
 		if m.TaskGroup != "" {
