@@ -54,8 +54,8 @@ func (p *movedProject) runInServices(ctx context.Context, platform, script strin
 }
 
 func (p *movedProject) inspectContainers(ctx context.Context) (string, error) {
-	return p.onDocker(ctx,
-		"docker inspect -f '{{.Name}} {{.Id}} {{.State.Status}} {{.HostConfig.RestartPolicy}}' "+projectContainers+"|sort")
+	const format = "{{.Name}} {{.Id}} {{.State.Status}} {{.HostConfig.RestartPolicy}}"
+	return p.onDocker(ctx, "docker inspect -f '"+format+"' "+projectContainers+" | sort")
 }
 
 // checkServes requires that the project has all acknowledged writes and Docker's builds and files. It adds a write.

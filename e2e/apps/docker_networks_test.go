@@ -118,7 +118,8 @@ func TestDockerNetworks(t *testing.T) {
 			must(t, err)
 			_, err = waitfor.Poll(t.Context(), nameLag, 3*time.Second, func(context.Context) error {
 				drover, err := s.observeConnections(t.Context(), s.drover, all, outside)
-				if faults := compare(docker, drover, "", nil); err == nil && len(faults) > 0 {
+				faults := compare(docker, drover, s.manual, networkAllowances(docker, drover))
+				if err == nil && len(faults) > 0 {
 					return errors.New("\n" + strings.Join(faults, "\n"))
 				}
 				return err
@@ -132,6 +133,18 @@ func TestDockerNetworks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// networkAllowances returns the published ports that only Drover opens, to a service that reaches their owner anyway.
+func networkAllowances(docker, drover observations) map[string]difference {
+	allowed := map[string]difference{}
+	for name, value := range docker {
+		from, to, isPort := strings.Cut(name, " to the published port of ")
+		if isPort && value != drover[name] && docker[from+" to "+to] == "open" {
+			allowed[name] = difference{"open", internalReachesPorts}
+		}
+	}
+	return allowed
 }
 
 // listenOutside returns the address of a server that belongs to neither platform.
