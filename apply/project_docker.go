@@ -24,7 +24,8 @@ func (p project) checkDocker(snap *state.Snapshot) error {
 	for n := range snap.Nodes() {
 		if slices.Contains(strings.Split(n.Attributes[state.AttrDockerProjects], ","), p.ID) {
 			return refusal(cause.OnDocker, "to move the project with its data, run `drover apply --from-docker` in "+
-				"its directory on that node; to start without that data, add --start-empty or choose another name",
+				"its directory on that node, while Docker runs; to start without that data, or with only your "+
+				"checkout's copy of a directory, add --start-empty or choose another name",
 				"Docker on node %s has the project %q, and volume %q would start without its data", n.Name, p.ID,
 				volumes[i].Name)
 		}

@@ -48,3 +48,26 @@ func TestDockerProjects(t *testing.T) {
 		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
 }
+
+func TestProjectsOfStoppedDocker(t *testing.T) {
+	root := t.TempDir()
+	for name, text := range map[string]string{
+		"daemon.json":                 fmt.Sprintf(`{"data-root": %q}`, root),
+		"containers/1/config.v2.json": `{"Config": {"Labels": {"com.docker.compose.project": "wiki"}}}`,
+		"containers/2/config.v2.json": `{"Config": {}}`,
+		"volumes/my_shop_db/_data/a":  "",
+		"volumes/0123abcd/_data/a":    "",
+		"volumes/not_a_volume":        "",
+	} {
+		file := filepath.Join(root, name)
+		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	got := storedDockerProjects(filepath.Join(root, "daemon.json"))
+	if want := []string{"wiki", "my", "my_shop"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
