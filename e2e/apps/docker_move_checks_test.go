@@ -175,7 +175,7 @@ func (p *movedProject) goBack(ctx context.Context) error {
 	if printed == nil {
 		return errors.New("the move has printed no command that goes back")
 	}
-	if err := p.runOnServer(ctx, printed[len(printed)-1][1]); err != nil {
+	if err := p.runOnServer(ctx, printed[len(printed)-1][1]+" --yes"); err != nil {
 		return err
 	}
 

@@ -89,8 +89,8 @@ A writable directory is copied into its volume once, and later edits are refused
 With --from-docker, the project moves from the local Docker, or that in DOCKER_HOST,
 with the images that its containers run, its data and its ports. The command shows
 the plan and prompts. If anything fails, Docker runs the project again, as it does
-after --back-to-docker. Without the flag, a first apply takes Docker's builds, and
-needs --start-empty to start without data that Docker has.
+after --back-to-docker. Without the flag, a first apply keeps the images that Docker
+has pulled, and needs --start-empty to start without data that Docker has.
 
 Env files, Compose secrets and Kubernetes Secrets may be encrypted with SOPS and
 age. Keys are read from SOPS_AGE_KEY, SOPS_AGE_KEY_FILE and sops/age/keys.txt.

@@ -52,8 +52,14 @@ func (o *applyOptions) checkDockerFlags() error {
 	return nil
 }
 
-func newMover(ctx context.Context, a *cli.App) (*dockermove.Mover, error) {
-	engine, err := docker.Find(ctx, a.Getenv)
+// newMover finds the engine. Only a command that names Docker may cause it to start.
+func (o *applyOptions) newMover(ctx context.Context, a *cli.App) (*dockermove.Mover, error) {
+	find := docker.FindRunning
+	if o.docker.move || o.docker.back != "" {
+		find = docker.Find
+	}
+
+	engine, err := find(ctx, a.Getenv)
 	if err != nil {
 		return nil, dockermove.EngineError{Err: err}
 	}
@@ -72,11 +78,11 @@ func explainEngine(err error) error {
 
 // goBack implements --back-to-docker.
 func (o *applyOptions) goBack(ctx context.Context, a *cli.App) error {
-	m, err := newMover(ctx, a)
+	m, err := o.newMover(ctx, a)
 	if err != nil {
 		return explainEngine(err)
 	}
-	return m.GoBack(ctx, o.docker.back, o.yes)
+	return m.GoBack(ctx, o.docker.back, dockermove.Consent{Yes: o.yes, Prune: o.prune})
 }
 
 // dockerProject describes the project as it is converted now.
@@ -99,7 +105,7 @@ func (o *applyOptions) moveFromDocker(ctx context.Context, a *cli.App, files *jo
 		return true, err
 	}
 
-	m, err := newMover(ctx, a)
+	m, err := o.newMover(ctx, a)
 	if err != nil {
 		return true, explainEngine(err)
 	}
@@ -199,7 +205,7 @@ func (o *applyOptions) surveyFirst(ctx context.Context, a *cli.App) (*dockermove
 	}
 
 	var survey *dockermove.Survey
-	m, err := newMover(ctx, a)
+	m, err := o.newMover(ctx, a)
 	if err == nil {
 		defer m.Release(ctx)
 		survey, err = m.Survey(ctx, o.dockerProject())
@@ -220,10 +226,9 @@ func (o *applyOptions) surveyFirst(ctx context.Context, a *cli.App) (*dockermove
 
 	o.allow.BesideDocker = o.allow.BesideDocker || survey.CoversCluster()
 	survey.WarnOfRestarts()
-	if o.pull || !survey.KeepBuilds(ctx, o.docker.startEmpty) {
+	if o.pull || !survey.KeepBuilds(ctx) {
 		return nil, nil
 	}
-	o.project.Builds = survey.Unbuilt()
 	return survey, nil
 }
 
@@ -255,7 +260,7 @@ func (o *applyOptions) withoutEngine(ctx context.Context, a *cli.App, cause erro
 			return &dockermove.Refusal{
 				Problem: fmt.Sprintf("volume %q would start empty, and it is unknown whether Docker has its data: %v",
 					name, cause),
-				Remedy: "Run the command as a user for whom `docker ps` works. To start without Docker's data, add " +
+				Remedy: "Run the command when `docker ps` works for your user. To start without Docker's data, add " +
 					"--start-empty",
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -45,7 +46,19 @@ type Engine struct {
 
 // Find returns the user's engine, or ErrNone. It starts no program to find that there is none, unless a context is set.
 func Find(ctx context.Context, getenv func(string) string) (*Engine, error) {
-	e := &Engine{program: findProgram(getenv("PATH")), host: getenv("DOCKER_HOST"), readers: map[Source]*reader{}}
+	return find(ctx, getenv, nil)
+}
+
+// FindRunning is like Find, but fails if systemd would start a stopped Docker at the first connection, and with it
+// the old containers.
+func FindRunning(ctx context.Context, getenv func(string) string) (*Engine, error) {
+	return find(ctx, getenv, []string{"/run/docker.sock", "/var/run/docker.sock"})
+}
+
+// find does not connect to one of the activated sockets while its service is stopped.
+func find(ctx context.Context, getenv func(string) string, activated []string) (*Engine, error) {
+	path := getenv("PATH")
+	e := &Engine{program: findProgram(path, "docker"), host: getenv("DOCKER_HOST"), readers: map[Source]*reader{}}
 	if e.program == "" {
 		return nil, ErrNone
 	}
@@ -63,6 +76,9 @@ func Find(ctx context.Context, getenv func(string) string) (*Engine, error) {
 	}
 	e.host = cmp.Or(e.host, "unix:///var/run/docker.sock")
 
+	if socket := strings.TrimPrefix(e.host, "unix://"); slices.Contains(activated, socket) && isDormant(ctx, path) {
+		return nil, errors.New("docker.service is stopped")
+	}
 	if err := probe(ctx, e.host); err != nil {
 		return nil, err
 	}
@@ -80,9 +96,22 @@ func once[T any](f func(context.Context) (T, error)) func(context.Context) (T, e
 	}
 }
 
-func findProgram(path string) string {
+// isDormant reports whether systemd listens on Docker's socket in place of a stopped engine.
+func isDormant(ctx context.Context, path string) bool {
+	systemctl := findProgram(path, "systemctl")
+	if systemctl == "" {
+		return false
+	}
+
+	// The exit code does not tell the units apart.
+	out, _ := exec.CommandContext(ctx, systemctl, "is-active", "docker.socket", "docker.service").Output()
+	states := strings.Fields(string(out))
+	return len(states) == 2 && states[0] == "active" && (states[1] == "inactive" || states[1] == "failed")
+}
+
+func findProgram(path, name string) string {
 	for _, dir := range filepath.SplitList(path) {
-		if program, err := exec.LookPath(filepath.Join(dir, "docker")); err == nil && filepath.IsAbs(dir) {
+		if program, err := exec.LookPath(filepath.Join(dir, name)); err == nil && filepath.IsAbs(dir) {
 			return program
 		}
 	}

@@ -155,3 +155,21 @@ func TestIncompleteArchiveIsAnError(t *testing.T) {
 		t.Errorf("after a failure of the program: got %v", err)
 	}
 }
+
+func TestStoppedEngineIsNotWoken(t *testing.T) {
+	m := newMachine(t)
+	socket, err := net.Listen("unix", m.dir+"/s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+
+	env := map[string]string{"PATH": m.dir, "DOCKER_HOST": "unix://" + m.dir + "/s"}
+	for units, isStopped := range map[string]bool{"active inactive": true, "active active": false, "": false} {
+		m.write("systemctl", "#!/bin/sh\necho "+units)
+		_, err := find(t.Context(), func(name string) string { return env[name] }, []string{m.dir + "/s"})
+		if (err != nil) != isStopped || errors.Is(err, ErrNone) {
+			t.Errorf("with the units %q: got %v", units, err)
+		}
+	}
+}

@@ -27,9 +27,14 @@ const (
 	deleteTime = 10 * time.Second
 )
 
-// GoBack undoes the move of a project, however far it has come. Without force, it refuses if Docker has lost a
-// container that ran before.
-func (m *Mover) GoBack(ctx context.Context, project string, force bool) error {
+// Consent has the flags of going back.
+type Consent struct {
+	Yes   bool // do not ask
+	Prune bool // go back although Docker has lost containers or data
+}
+
+// GoBack undoes the move of a project, however far it has come.
+func (m *Mover) GoBack(ctx context.Context, project string, consent Consent) error {
 	all, err := m.Engine.Containers(ctx)
 	if err != nil {
 		return err
@@ -43,22 +48,99 @@ func (m *Mover) GoBack(ctx context.Context, project string, force bool) error {
 			"with DOCKER_HOST. If its containers were deleted, run `drover job delete %[1]s` and "+
 			"`docker compose up -d`", project)
 	case r.Phase == returned:
-		_, err := fmt.Fprintf(m.App.Out, "Project %q is already back on Docker.\n", project)
-		return err
-	case !r.isFor(m.clusterID(ctx), r.Namespace):
+		m.sayWhereItRuns(ctx, project, m.App.Out)
+		return nil
+	case !m.isDestination(ctx, r):
 		return fmt.Errorf("project %q has moved to another cluster; select it with --context or --address", project)
 	}
 
-	for _, c := range r.Containers {
-		if c.Running && find(all, c.ID) == nil && !force {
-			return fmt.Errorf("job %q keeps running, because Docker no longer has container %s\n  To stop the job "+
-				"anyway, add --yes, and then run `docker compose up -d`", project, c.Name)
+	if !consent.Prune {
+		if err := m.checkIntact(ctx, r, all); err != nil {
+			return fmt.Errorf("nothing was stopped because %w\n  To delete the job anyway, add --prune, and then run "+
+				"`docker compose up -d`", err)
+		}
+	}
+	if !consent.Yes && m.mayHaveServed(ctx, r) {
+		fmt.Fprintf(m.App.Out, "Job %q is deleted, and Docker continues with its data from before the move. What was "+
+			"written on Drover is not copied back.\n", project)
+		if err := m.App.Confirm(fmt.Sprintf("Return project %q to Docker?", project)); err != nil {
+			return fmt.Errorf("%w; nothing was stopped", err)
 		}
 	}
 
+	r.Aborted = false // the job may have run for any time since
 	_, release := m.holdSignals(ctx)
 	defer release()
 	return m.goBack(context.WithoutCancel(ctx), r, true, m.App.Out)
+}
+
+// isDestination reports whether the project has moved to this cluster. If an ID is unknown, the volumes tell.
+func (m *Mover) isDestination(ctx context.Context, r *record) bool {
+	id := m.clusterID(ctx)
+	if id != "" && r.Cluster != "" {
+		return id == r.Cluster
+	}
+
+	for name := range r.Volumes {
+		// A cluster that does not respond is waited for later.
+		if v, err := m.volume(ctx, r.Namespace, name); err != nil || r.made(v) {
+			return true
+		}
+	}
+	return len(r.Volumes) == 0 || !r.Used
+}
+
+// mayHaveServed reports whether the job was submitted, or that is unknown.
+func (m *Mover) mayHaveServed(ctx context.Context, r *record) bool {
+	if r.Used {
+		return true
+	}
+	_, _, err := m.Cluster.Job(ctx, r.Project, api.QueryOptions{Namespace: r.Namespace})
+	return !cli.IsNotFound(err)
+}
+
+// checkIntact returns an error if Docker has lost data that was copied, or a container that ran.
+func (m *Mover) checkIntact(ctx context.Context, r *record, all []docker.Container) error {
+	defer m.Release(ctx)
+	volumes, err := m.Engine.Volumes(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, source := range r.Sources {
+		// Reading a volume would create it.
+		isSource := func(v docker.Volume) bool { return v.Name == source.Volume }
+		if source.Volume != "" && !slices.ContainsFunc(volumes, isSource) {
+			return fmt.Errorf("the project's data is gone from Docker, which no longer has %s", source)
+		}
+
+		if contents, err := m.Engine.Peek(ctx, source); err != nil {
+			return fmt.Errorf("the project's data in Docker's %s cannot be read: %w", source, err)
+		} else if contents.Empty {
+			return fmt.Errorf("the project's data is gone from Docker, where %s is empty", source)
+		}
+	}
+
+	for _, c := range r.Containers {
+		if c.Running && find(all, c.ID) == nil {
+			return fmt.Errorf("the engine no longer has container %s", c.Name)
+		}
+	}
+	return nil
+}
+
+// sayWhereItRuns reports the outcome of going back. A project that was down stays so.
+func (m *Mover) sayWhereItRuns(ctx context.Context, project string, out io.Writer) {
+	runs := func(c docker.Container) bool { return c.State.Running && c.Config.Labels[projectLabel] == project }
+	switch all, err := m.Engine.Containers(ctx); {
+	case err != nil:
+		fmt.Fprintf(out, "Project %q has left Drover. It is unknown whether Docker runs it: %v\n", project, err)
+	case slices.ContainsFunc(all, runs):
+		fmt.Fprintf(out, "Project %q is back on Docker.\n", project)
+	default:
+		fmt.Fprintf(out, "Project %q has left Drover, and Docker is not running it. To start it, run `docker compose "+
+			"up -d` in its directory.\n", project)
+	}
 }
 
 func find(all []docker.Container, id string) *docker.Container {
@@ -95,7 +177,7 @@ func (m *Mover) goBack(ctx context.Context, r *record, submitted bool, out io.Wr
 		fmt.Fprintf(out, "What was written on Drover is not copied back. It stays in these volumes until you delete "+
 			"them or move again: %s.\n", strings.Join(slices.Sorted(maps.Keys(r.Volumes)), ", "))
 	}
-	fmt.Fprintf(out, "Project %q is back on Docker.\n", r.Project)
+	m.sayWhereItRuns(ctx, r.Project, out)
 	return nil
 }
 

@@ -105,9 +105,11 @@ func (s *Survey) Check(ctx context.Context) error {
 			s.note("Volume %q is not copied: it is external, and the cluster already has it", v.name)
 		case filled:
 			remove := wording.InlineCommand("volume delete", s.Job.Namespace, v.name)
-			s.refuse("To keep its data, omit --from-docker. To replace it with Docker's, first run "+remove,
+			s.refuse("To keep its data, which may be older than Docker's, omit --from-docker. To replace it with "+
+				"Docker's, first run "+remove,
 				"the cluster already has volume %q", v.name)
 		default:
+			s.checkReplaced(v)
 			if err := s.checkParts(ctx, v); err != nil {
 				return err
 			}
@@ -123,6 +125,16 @@ func (s *Survey) Check(ctx context.Context) error {
 	s.checkPlaced()
 	s.checkArchitectures(ctx)
 	return s.refusal()
+}
+
+// checkReplaced refuses to delete an earlier copy that the project has run on, unless that was a failed attempt.
+func (s *Survey) checkReplaced(v *volumeCopy) {
+	hasServed := v.existing == stale && s.earlier.Used && !s.earlier.Aborted
+	if hasServed && s.storesData(v) && !s.Prune {
+		s.refuse("To lose that, and copy Docker's data, add --prune. To continue with it instead, run `docker compose "+
+			"stop`, and replace --from-docker with --start-empty",
+			"volume %q has what the project wrote on Drover before it went back", v.name)
+	}
 }
 
 // peek is Engine.Peek for a part. found is false if it was guessed wrongly.
@@ -161,6 +173,7 @@ func (s *Survey) checkParts(ctx context.Context, v *volumeCopy) error {
 			s.refuse("Stop that container. It will not see what the project writes on Drover",
 				"container %s of another project writes to %s", writer.Title(), p)
 		default:
+			p.hasData = !contents.Empty
 			kept = append(kept, p)
 		}
 	}

@@ -36,6 +36,7 @@ type part struct {
 	docker.Source
 	at      string
 	guessed bool // no container mounts it, so it may not exist
+	hasData bool // set by Check
 }
 
 // leftMount is a mount of a container that the job lacks.

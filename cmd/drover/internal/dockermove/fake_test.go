@@ -60,6 +60,7 @@ type world struct {
 	index    uint64
 	job      *state.Job
 	status   string // of its allocation
+	restarts int    // of its task
 	isTaken  bool   // port 80
 	planNode string
 	last     *Survey
@@ -211,7 +212,7 @@ func (w *world) move() error {
 	return s.Move(ctx, fakeApplier{w})
 }
 
-func (w *world) back() error { return w.mover().GoBack(w.t.Context(), "shop", false) }
+func (w *world) back() error { return w.mover().GoBack(w.t.Context(), "shop", Consent{Yes: true}) }
 
 type fakeEngine struct{ *world }
 
@@ -376,6 +377,10 @@ func (c fakeCluster) ImportVolume(_ context.Context, name string, r io.Reader, _
 }
 
 func (c fakeCluster) Job(context.Context, string, api.QueryOptions) (*api.JobView, api.QueryMeta, error) {
+	if hook := c.before["read job"]; hook != nil {
+		delete(c.before, "read job")
+		hook()
+	}
 	if err := c.fail["read job"]; err != nil || c.job == nil {
 		return nil, noMeta, cmp.Or[error](err, api.ErrNotFound)
 	}
@@ -388,6 +393,7 @@ func (c fakeCluster) JobAllocations(context.Context, string, api.QueryOptions) (
 ) {
 	a := api.AllocListItem{
 		TaskGroup: "web", NodeID: c.planNode, ClientStatus: c.status, DesiredStatus: state.DesiredRun,
+		TaskStates: map[string]state.TaskState{"web": {Restarts: c.restarts}},
 	}
 	if c.job.Stop && c.status == state.ClientRunning {
 		c.status = state.ClientComplete
@@ -413,7 +419,7 @@ func (c fakeCluster) ResolveImagesIn(context.Context, string, []api.ImageQuestio
 }
 
 func (c fakeCluster) AgentSelf(context.Context) (*api.AgentSelf, error) {
-	return &api.AgentSelf{ClusterID: "cluster of " + c.node.Name}, nil
+	return &api.AgentSelf{ClusterID: "cluster of " + c.node.Name}, c.fail["read cluster"]
 }
 
 func (c fakeCluster) Nodes(context.Context, api.QueryOptions) ([]api.NodeListItem, api.QueryMeta, error) {

@@ -38,22 +38,51 @@ func (s *Survey) CheckFirst(ctx context.Context, startEmpty bool) error {
 		return err
 	}
 
-	for _, v := range s.copies {
-		if v.existing == stale {
-			return &Refusal{
-				fmt.Sprintf("volume %q is an earlier copy, and Docker has had the project since", v.name),
-				"To copy Docker's data again, add --from-docker. To start without it, first run " +
-					wording.InlineCommand("volume delete", s.Job.Namespace, v.name),
-			}
-		}
+	if err := s.checkOutdated(ctx, startEmpty); err != nil {
+		return err
 	}
-
 	if !startEmpty {
 		if err := s.checkMissed(ctx); err != nil {
 			return err
 		}
 	}
 	return s.checkFills(ctx)
+}
+
+// checkOutdated refuses the volumes that may lack what Docker has written since they were copied. With startEmpty,
+// the project continues with them, as after a mistaken return.
+func (s *Survey) checkOutdated(ctx context.Context, startEmpty bool) error {
+	const resume = "To continue with the cluster's data instead, run `docker compose stop`, and add --start-empty"
+	isWritten := func(p part) bool { return s.writer(s.containers, p.Source) != nil }
+
+	resumes := false
+	for _, v := range s.copies {
+		remove := wording.InlineCommand("volume delete", s.Job.Namespace, v.name)
+		earlier := fmt.Sprintf("volume %q is an earlier copy, and Docker has had the project since", v.name)
+		switch {
+		case v.existing == filled && !startEmpty && slices.ContainsFunc(v.parts, isWritten):
+			return &Refusal{
+				fmt.Sprintf("volume %q may be outdated, as Docker still writes to the original", v.name),
+				"To copy Docker's data, run " + remove + ", and add --from-docker. " + resume,
+			}
+		case v.existing != stale:
+		case !s.earlier.Used: // that move may not have copied everything
+			return &Refusal{earlier, "To copy Docker's data again, add --from-docker. To start without it, first run " +
+				remove}
+		case !startEmpty || slices.ContainsFunc(s.containers, isRunning):
+			return &Refusal{earlier, "To copy Docker's data again, add --from-docker. " + resume}
+		default:
+			fmt.Fprintf(s.App.Out, "Volume %q keeps the data that it had on Drover.\n", v.name)
+			resumes = true
+		}
+	}
+
+	// The volumes are about to hold more than a failed attempt has written.
+	if resumes && s.earlier.Aborted && !s.DryRun {
+		s.earlier.Aborted = false
+		return s.save(ctx, s.earlier, returned)
+	}
+	return nil
 }
 
 // checkMissed refuses new volumes for which Docker has data that the checkout does not supply.
@@ -129,18 +158,19 @@ func (s *Survey) checkFills(ctx context.Context) error {
 }
 
 // KeepBuilds selects the builds of Docker that a first apply takes, and prints them. It pins those that their
-// registries have. Import delivers the others. With rebuild, it leaves the services that the project builds.
-func (s *Survey) KeepBuilds(ctx context.Context, rebuild bool) (needsImport bool) {
+// registries have. Import delivers the others. What the project builds is always built again, because
+// Docker's image may be of older code.
+func (s *Survey) KeepBuilds(ctx context.Context) (needsImport bool) {
 	hasMovedOn := s.earlier != nil && s.earlier.Phase == moved // the volumes may be those of later builds
 	s.builds = slices.DeleteFunc(s.builds, func(b *build) bool {
-		if hasMovedOn || (rebuild && b.built != nil) {
+		if hasMovedOn || b.built != nil {
 			return true
 		}
 
 		isPinned := s.pinToRegistry(ctx, b)
 		if isPinned || s.runsHere(b) {
 			fmt.Fprintf(s.App.Out, "%s.\n", b.describe())
-		} else if b.built == nil {
+		} else {
 			s.App.Warnf("service %q gets the current build of %s, because Docker's is for %s, which no node has.",
 				b.task.Name, b.name, b.Architecture)
 		}

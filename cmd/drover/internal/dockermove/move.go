@@ -1,6 +1,7 @@
 package dockermove
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,10 +62,11 @@ func (s *Survey) Move(ctx context.Context, apply Applier) error {
 	}
 
 	m := &move{Survey: s, apply: apply, home: p.home, ports: ports, record: s.newRecord()}
-	return m.run(ctx, m.steps)
+	return m.run(ctx)
 }
 
-// Finish completes a move in the stage Submitted. The job may have served since, so nothing is copied again.
+// Finish completes a move in the stage Submitted. The job may have served since, so nothing is copied again, and
+// only the user can decide to go back.
 func (s *Survey) Finish(ctx context.Context, apply Applier) error {
 	fmt.Fprintf(s.App.Out, "The data of project %q was copied before the interruption. It remains to wait until the "+
 		"job is healthy.\n", s.Job.ID)
@@ -72,8 +74,16 @@ func (s *Survey) Finish(ctx context.Context, apply Applier) error {
 		return nil
 	}
 
-	m := &move{Survey: s, apply: apply, record: s.earlier, submitted: true}
-	return m.run(ctx, m.await)
+	m := &move{Survey: s, apply: apply, record: s.earlier}
+	if err := m.await(ctx); err != nil {
+		fmt.Fprintf(s.App.Err, "The move has not finished. Job %q stays on Drover, where it may have written data.\n"+
+			"Repeat the command once it is healthy, or go back to Docker's older data with: %s\n", s.Job.ID,
+			s.backCommand(s.Job.Namespace, s.Job.ID))
+		return err
+	}
+
+	m.conclude(ctx)
+	return nil
 }
 
 // SayInterrupted tells the user if an earlier move has left Docker's project stopped.
@@ -84,17 +94,15 @@ func (s *Survey) SayInterrupted() {
 	}
 }
 
-// run takes some steps, and goes back if they fail.
-func (m *move) run(ctx context.Context, steps func(context.Context) error) error {
+// run takes the steps, and goes back if they fail.
+func (m *move) run(ctx context.Context) error {
 	running, release := m.holdSignals(ctx)
 	defer release()
 	defer m.Release(ctx)
 
-	err := steps(running)
+	err := m.steps(running)
 	if err == nil {
-		m.removeOldReaders(context.WithoutCancel(ctx))
-		fmt.Fprintf(m.App.Out, "Project %q has moved to Drover.\nTo go back: %s\n", m.Job.ID,
-			m.backCommand(m.Job.Namespace, m.Job.ID))
+		m.conclude(ctx)
 		return nil
 	}
 
@@ -108,11 +116,21 @@ func (m *move) run(ctx context.Context, steps func(context.Context) error) error
 	if !m.tookPorts && !m.earlier.holdsDocker() {
 		m.record.Ports = nil
 	}
+	if m.submitted {
+		m.record.Aborted = true
+	}
 	if backErr := m.goBack(context.WithoutCancel(ctx), m.record, m.submitted, m.App.Err); backErr != nil {
 		// An exit code in err would keep backErr from being printed.
 		return fmt.Errorf("the move has failed (%s), and %w", cli.FirstLine(err.Error()), backErr)
 	}
 	return err
+}
+
+// conclude cleans up after a move that has succeeded, and reports it.
+func (m *move) conclude(ctx context.Context) {
+	m.removeOldReaders(context.WithoutCancel(ctx))
+	fmt.Fprintf(m.App.Out, "Project %q has moved to Drover.\nTo go back: %s\n", m.Job.ID,
+		m.backCommand(m.Job.Namespace, m.Job.ID))
 }
 
 // removeOldReaders deletes the readers of a killed move, which would keep Docker from deleting its volumes.
@@ -270,6 +288,13 @@ func (m *move) start(ctx context.Context) error {
 
 // await waits until the job is healthy on the right nodes, and records that.
 func (m *move) await(ctx context.Context) error {
+	// From now on the volumes may have the only copy of something, even if this command is killed.
+	if !m.record.Used {
+		m.record.Used = true
+		if err := m.save(context.WithoutCancel(ctx), m.record, moving); err != nil {
+			return err
+		}
+	}
 	if err := m.apply.Wait(ctx); err != nil {
 		return err
 	}
@@ -286,9 +311,56 @@ func (m *move) await(ctx context.Context) error {
 		}
 	}
 
+	if err := m.awaitDeployment(ctx, allocs); err != nil {
+		return err
+	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	m.record.Used = true
+	m.record.Aborted = false
 	return m.save(context.WithoutCancel(ctx), m.record, moved)
+}
+
+// awaitDeployment waits until the deployment has succeeded, because a service without a health check is ready as soon
+// as it runs. ready has the allocations at that time. Earlier crashes are usual while a dependency starts.
+func (m *move) awaitDeployment(ctx context.Context, ready []api.AllocListItem) error {
+	fmt.Fprintln(m.App.Out, "The project is up. Waiting until its deployment has succeeded.")
+	return retry(ctx, m.Timeout, func() (bool, error) {
+		j, _, err := m.Cluster.Job(ctx, m.Job.ID, api.QueryOptions{Namespace: m.Job.Namespace})
+		if err != nil {
+			return cli.IsNotFound(err), err
+		}
+		now, err := m.allocations(ctx, m.record)
+		if err != nil {
+			return false, err
+		}
+		if service := crashedSince(ready, now); service != "" {
+			return true, fmt.Errorf("service %q has crashed on Drover after it had started", service)
+		}
+
+		switch r := j.Rollout; {
+		case r == nil || r.Status == state.RolloutSuccessful || r.Proven:
+			return true, nil
+		case r.Ended():
+			return true, fmt.Errorf("the deployment has not succeeded: %s", cmp.Or(r.Description, r.Status))
+		}
+		return false, fmt.Errorf("the deployment has not succeeded within %s", m.Timeout)
+	})
+}
+
+// crashedSince returns a task that has failed or restarted between two listings, or "".
+func crashedSince(before, now []api.AllocListItem) string {
+	earlier := map[string]map[string]state.TaskState{}
+	for _, a := range before {
+		earlier[a.ID] = a.TaskStates
+	}
+
+	for _, a := range now {
+		for name, t := range a.TaskStates {
+			if was := earlier[a.ID][name]; t.Restarts > was.Restarts || (t.Failed && !was.Failed) {
+				return name
+			}
+		}
+	}
+	return ""
 }

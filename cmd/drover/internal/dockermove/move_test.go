@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -26,7 +27,7 @@ var errBroken = errors.New("broken")
 // operations are those of a move, in their order.
 var operations = []string{
 	"import", "import", "create shop_up", "create shop_db", "record", "stop web", "stop db", "fill", "fill",
-	"restart=no db,web", "take [80]", "submit", "wait", "record",
+	"restart=no db,web", "take [80]", "submit", "record", "wait", "record",
 }
 
 func inWorld(t *testing.T, name string, test func(*testing.T, *world)) {
@@ -210,6 +211,19 @@ func TestKilledMove(t *testing.T) {
 		w.wantMoved("written on Drover")
 	})
 
+	inWorld(t, "the job is unhealthy at the repeat", func(_ *testing.T, w *world) {
+		kill(w, "wait")
+		w.fail["wait"] = errBroken
+		w.wantError(w.move(), "broken")
+		w.wantMoved("16")
+	})
+
+	inWorld(t, "the job has served and was deleted", func(_ *testing.T, w *world) {
+		kill(w, "wait")
+		w.job = nil
+		w.wantError(w.move(), "add --prune")
+	})
+
 	inWorld(t, "on the way back", func(_ *testing.T, w *world) {
 		w.must(w.move())
 		w.before["stop job purge=true"] = func() { w.killed = true }
@@ -247,6 +261,8 @@ func TestRepeatedMove(t *testing.T) {
 		moved(w)
 		w.must(w.back())
 		w.wantError(w.survey().CheckFirst(w.t.Context(), true), "earlier copy")
+		w.wantError(w.move(), "add --prune")
+		w.project.Prune = true
 		w.must(w.move())
 		w.wantMoved("17")
 	})
@@ -266,10 +282,14 @@ func TestRepeatedMove(t *testing.T) {
 
 func TestGoingBackStopsNothingInVain(t *testing.T) {
 	for want, change := range map[string]func(*world){
-		"no longer has container db": func(w *world) { w.container("db").ID = "other" },
-		"record the way back":        func(w *world) { w.fail["record"] = errBroken },
-		"docker start db":            func(w *world) { w.fail["read job"] = api.ErrUnreachable },
-		"is lost":                    func(w *world) { w.status = state.ClientLost },
+		"no longer has container db":   func(w *world) { w.container("db").ID = "other" },
+		"no longer has volume shop_db": func(w *world) { w.volumes = nil },
+		"shop_db is empty":             func(w *world) { clear(w.files["volume shop_db"]) },
+		"cannot be read":               func(w *world) { delete(w.files, w.up()) },
+		"another cluster":              func(w *world) { w.fail["read cluster"] = api.ErrForbidden; clear(w.stored) },
+		"record the way back":          func(w *world) { w.fail["record"] = errBroken },
+		"docker start db":              func(w *world) { w.fail["read job"] = api.ErrUnreachable },
+		"is lost":                      func(w *world) { w.status = state.ClientLost },
 	} {
 		inWorld(t, want, func(t *testing.T, w *world) {
 			w.must(w.move())
@@ -278,6 +298,60 @@ func TestGoingBackStopsNothingInVain(t *testing.T) {
 			if w.job == nil || strings.Contains(w.docker(), "true") {
 				t.Errorf("got Docker with %s and the job %t", w.docker(), w.job != nil)
 			}
+		})
+	}
+}
+
+func TestGoingBack(t *testing.T) {
+	inWorld(t, "asks", func(t *testing.T, w *world) {
+		w.must(w.move())
+		w.wantError(w.mover().GoBack(t.Context(), "shop", Consent{}), "nothing was stopped")
+		w.wantMoved("16")
+
+		w.answers = "y\n"
+		w.must(w.mover().GoBack(t.Context(), "shop", Consent{}))
+		w.wantBack()
+	})
+
+	inWorld(t, "to a project that was down", func(t *testing.T, w *world) {
+		w.containers = nil
+		w.must(w.move())
+		w.must(w.back())
+		if !strings.Contains(w.out.String(), "Docker is not running it") {
+			t.Errorf("got %s", &w.out)
+		}
+	})
+
+	inWorld(t, "is undone", func(t *testing.T, w *world) {
+		w.fail["wait"] = errBroken
+		w.wantError(w.move(), "broken")
+		w.container("web").State.Running, w.container("db").State.Running = false, false
+		w.wantError(w.survey().CheckFirst(t.Context(), false), "add --start-empty")
+		w.must(w.survey().CheckFirst(t.Context(), true))
+		w.wantError(w.move(), "add --prune")
+	})
+}
+
+func TestMoveAwaitsDeployment(t *testing.T) {
+	deploy := func(w *world, meanwhile func()) error {
+		w.before["wait"] = func() { w.job.Rollout, w.restarts = &state.Rollout{Status: state.RolloutRunning}, 1 }
+		w.before["read job"] = func() { w.before["read job"] = meanwhile }
+		w.project.Timeout = time.Minute
+		return w.move()
+	}
+
+	inWorld(t, "succeeds", func(_ *testing.T, w *world) {
+		w.must(deploy(w, func() { w.job.Rollout.Status = state.RolloutSuccessful }))
+		w.wantMoved("16")
+	})
+	for want, meanwhile := range map[string]func(*world){
+		`"web" has crashed`:     func(w *world) { w.restarts, w.job.Rollout.Status = 2, state.RolloutSuccessful },
+		"not succeeded: failed": func(w *world) { w.job.Rollout.Status = state.RolloutFailed },
+		"within 1m":             func(*world) {},
+	} {
+		inWorld(t, want, func(_ *testing.T, w *world) {
+			w.wantError(deploy(w, func() { meanwhile(w) }), want)
+			w.wantBack()
 		})
 	}
 }

@@ -138,8 +138,9 @@ func (s *Survey) describe(p placement, ports handover) string {
 		}
 		line("Volume %q gets a copy of %s (%s)", v.name, strings.Join(sources, " and "), cli.Bytes(v.size))
 
-		if v.existing == stale {
-			line("The earlier copy in %q is deleted, with anything that was written to it on Drover", v.name)
+		if v.existing == stale && s.earlier.Used {
+			line("The earlier copy in %q is deleted, and what was written to it on Drover is lost. `drover volume "+
+				"orphans` lists it for up to seven days", v.name)
 		}
 	}
 	for _, note := range s.notes {

@@ -43,6 +43,10 @@ type record struct {
 	// have written to them.
 	Volumes map[string]uint64
 	Used    bool
+	// Aborted is set if the command that has submitted the job has also returned the project, so that a retry may
+	// replace the volumes without --prune.
+	Aborted bool
+	Sources []docker.Source // of the copies, unless they were empty
 
 	Node  string // the ID of the node that is Docker's machine, or ""
 	Ports []int  // that it has left to Docker
@@ -156,6 +160,15 @@ func (s *Survey) newRecord() *record {
 		r.Containers, r.Ports = nil, nil
 	}
 	r.Namespace, r.Cluster, r.Node = s.Job.Namespace, s.cluster, s.NodeID()
+
+	r.Sources = nil
+	for _, v := range s.copies {
+		for _, p := range v.parts {
+			if p.hasData {
+				r.Sources = append(r.Sources, p.Source)
+			}
+		}
+	}
 
 	before, order := r.Containers, s.startOrder()
 	r.Containers = nil

@@ -159,6 +159,7 @@ func TestFirstApply(t *testing.T) {
 		"after down":       {change: func(w *world) { w.containers = nil }, want: "--from-docker"},
 		"on purpose":       {change: stop, startEmpty: true},
 		"copied by hand":   {change: imported},
+		"an outdated copy": {change: func(w *world) { w.addVolume("shop_db", false) }, want: "still writes"},
 		"an empty volume":  {change: func(w *world) { stop(w); clear(w.files["volume shop_db"]) }},
 		"another project":  {change: func(w *world) { w.containers, w.volumes = nil, nil }},
 		"anonymous volume": {change: func(w *world) { imported(w); w.declare("/queue") }, want: "shop-db-queue"},
@@ -197,19 +198,18 @@ func TestFirstApplyKeepsBuilds(t *testing.T) {
 	}{
 		"in the registry": {change: pulled, want: "db:latest@" + digest},
 		"no longer there": {change: deleted, want: "db:latest@digest-of-id-db"},
-		"a local build":   {change: built, want: "drover.local/default/shop/db:docker-id-db@digest-of-id-db"},
+		"a local build":   {change: built, rebuild: true, want: "shop-db:1"},
 		"a build after down": {change: func(w *world) {
 			built(w)
 			w.containers, w.images["shop-db"] = nil, w.images["id-db"]
-		}, want: "@digest-of-id-db"},
-		"built again":          {change: built, rebuild: true, want: "shop-db:1"},
+		}, rebuild: true, want: "shop-db:1"},
 		"an edited tag":        {change: func(w *world) { w.edit("db:latest", "db:18") }, want: "db:18"},
 		"another architecture": {change: foreign, want: "db:latest"},
 	} {
 		inWorld(t, name, func(t *testing.T, w *world) {
 			c.change(w)
 			s := w.survey()
-			s.KeepBuilds(t.Context(), c.rebuild)
+			s.KeepBuilds(t.Context())
 			w.must(s.Import(t.Context(), fakeApplier{w}, ""))
 
 			got := fmt.Sprint(s.Job.Group("db").Tasks[0].Config["image"])

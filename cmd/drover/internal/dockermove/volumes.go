@@ -73,7 +73,7 @@ func (m *move) deleteLeftovers(ctx context.Context) error {
 		}
 	}
 
-	m.record.Volumes, m.record.Used = map[string]uint64{}, false
+	m.record.Volumes, m.record.Used, m.record.Aborted = map[string]uint64{}, false, false
 	return nil
 }
 
