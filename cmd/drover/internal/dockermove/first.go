@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/docker"
 	"github.com/drover-io/drover/internal/wording"
 	"github.com/drover-io/drover/jobspecs/compose"
@@ -77,12 +78,26 @@ func (s *Survey) checkOutdated(ctx context.Context, startEmpty bool) error {
 		}
 	}
 
-	// The volumes are about to hold more than a failed attempt has written.
-	if resumes && s.earlier.Aborted && !s.DryRun {
-		s.earlier.Aborted = false
-		return s.save(ctx, s.earlier, returned)
+	if !resumes || s.DryRun {
+		return nil
 	}
-	return nil
+	return s.resume(ctx, s.earlier)
+}
+
+// resume prepares a project that has gone back for running on Drover's copies again.
+func (m *Mover) resume(ctx context.Context, r *record) error {
+	for ports := range slices.Chunk(r.Ports, portsPerRequest) {
+		if _, err := m.Cluster.TakePorts(ctx, api.AgentRef{Node: r.Node}, ports); err != nil {
+			return fmt.Errorf("nothing was applied because the node cannot take over %s: %w", describePorts(ports), err)
+		}
+	}
+
+	// The volumes are about to hold more than a failed attempt has written.
+	if !r.Aborted {
+		return nil
+	}
+	r.Aborted = false
+	return m.save(ctx, r, returned)
 }
 
 // checkMissed refuses new volumes for which Docker has data that the checkout does not supply.

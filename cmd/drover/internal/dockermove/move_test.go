@@ -328,6 +328,9 @@ func TestGoingBack(t *testing.T) {
 		w.container("web").State.Running, w.container("db").State.Running = false, false
 		w.wantError(w.survey().CheckFirst(t.Context(), false), "add --start-empty")
 		w.must(w.survey().CheckFirst(t.Context(), true))
+		if !w.isTaken {
+			t.Error("the ports stay Docker's")
+		}
 		w.wantError(w.move(), "add --prune")
 	})
 }
