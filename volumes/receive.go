@@ -172,6 +172,12 @@ func (in *receiver) writeFile(f *os.File, h *tar.Header, r io.Reader) error {
 		if err := in.writeData(f, in.buffer[:n], offset); err != nil {
 			return err
 		}
+
+		// The disk then works while the rest arrives. Small files are cheaper to write together, in the final sync.
+		if n == len(in.buffer) {
+			_ = unix.SyncFileRange(int(f.Fd()), offset, int64(n), unix.SYNC_FILE_RANGE_WRITE) // that sync reports errors
+		}
+
 		offset += int64(n)
 		in.copied += int64(n)
 		in.progress(in.copied, in.total)
