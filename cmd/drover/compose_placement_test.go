@@ -14,7 +14,8 @@ func TestDrainAsksBeforeItMovesAPublishedPort(t *testing.T) {
 	tier.Slow(t, "starts an agent and applies a project")
 	inVirtualTime(t, func(t *testing.T) {
 		h := newStoryCluster(t, withSimulatedContainers).ready()
-		project := "name: shop\nservices: {web: {image: " + kubeImage + ", ports: ['127.0.0.1:8099:80']}}"
+		h.pipe("name: app:1", "image import -", 0, "Imported")
+		project := "name: shop\nservices: {web: {image: 'app:1', ports: ['127.0.0.1:8099:80']}}"
 		h.pipe(project, "apply -f - --wait", 0, "")
 
 		const loss = "shop.web stops answering at 127.0.0.1:8099"
