@@ -74,6 +74,27 @@ func TestCreateOutlastsDeletedImage(t *testing.T) {
 	}
 }
 
+func TestContainersOfABusyEngine(t *testing.T) {
+	m := newMachine(t)
+	e := m.engine()
+
+	// Each listing has another container that is gone before it can be inspected.
+	m.write("docker", `#!/bin/sh
+case $* in
+"container ls"*) echo db brief$$ ;;
+*brief*) exit 1 ;;
+*) echo '[{"Id": "db"}]' ;;
+esac`)
+	if all, err := e.Containers(t.Context()); err != nil || len(all) != 1 || all[0].ID != "db" {
+		t.Errorf("got %+v and %v", all, err)
+	}
+
+	m.write("docker", "#!/bin/sh\n[ $2 = ls ] && echo db")
+	if all, err := e.Containers(t.Context()); err == nil {
+		t.Errorf("got %+v for a container that cannot be inspected", all)
+	}
+}
+
 func TestNoEngineStartsNoProgram(t *testing.T) {
 	if _, err := Find(t.Context(), func(string) string { return "" }); !errors.Is(err, ErrNone) {
 		t.Errorf("without a program: got %v", err)

@@ -155,19 +155,31 @@ func (e *Engine) Volumes(ctx context.Context) ([]Volume, error) {
 	return inspectAll[Volume](ctx, e, "volume")
 }
 
-// inspectAll lists the objects of a kind. It starts over if it fails, because one may have just been deleted.
-func inspectAll[T any](ctx context.Context, e *Engine, kind string, flags ...string) (all []T, err error) {
-	const attempts = 3
-	for range attempts {
-		var names string
-		if names, err = e.output(ctx, append([]string{kind, "ls", "--quiet"}, flags...)...); err != nil {
+// inspectAll lists the objects of a kind, without those that are deleted meanwhile.
+func inspectAll[T any](ctx context.Context, e *Engine, kind string, flags ...string) ([]T, error) {
+	list := func() ([]string, error) {
+		names, err := e.output(ctx, append([]string{kind, "ls", "--quiet"}, flags...)...)
+		return strings.Fields(names), err
+	}
+
+	names, err := list()
+	if err != nil {
+		return nil, err
+	}
+	for {
+		all, err := inspect[T](ctx, e, kind, names)
+		if err == nil {
+			return all, nil
+		}
+
+		// Adding the objects that have been created since would never end on a busy engine.
+		now, listErr := list()
+		count := len(names)
+		names = slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(now, name) })
+		if listErr != nil || len(names) == count {
 			return nil, err
 		}
-		if all, err = inspect[T](ctx, e, kind, strings.Fields(names)); err == nil {
-			break
-		}
 	}
-	return all, err
 }
 
 func inspect[T any](ctx context.Context, e *Engine, kind string, names []string) (all []T, err error) {
