@@ -175,7 +175,7 @@ func (in *receiver) writeFile(f *os.File, h *tar.Header, r io.Reader) error {
 
 		// The disk then works while the rest arrives. Small files are cheaper to write together, in the final sync.
 		if n == len(in.buffer) {
-			_ = unix.SyncFileRange(int(f.Fd()), offset, int64(n), unix.SYNC_FILE_RANGE_WRITE) // that sync reports errors
+			_ = unix.SyncFileRange(int(f.Fd()), offset, int64(n), unix.SYNC_FILE_RANGE_WRITE) // the sync reports errors
 		}
 
 		offset += int64(n)
