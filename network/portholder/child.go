@@ -40,7 +40,7 @@ func serveAgents(agents *net.UnixListener) error {
 			return err
 		}
 
-		// An error means that the agent has exited. Otherwise it notices the closed connection, and starts anew.
+		// An error means that the agent has exited. Otherwise it notices the closed connection, and starts again.
 		for err = sendSockets(agent, held); err == nil; err = sendSockets(agent, nil) {
 			next, err := receiveSockets(agent)
 			if err != nil {

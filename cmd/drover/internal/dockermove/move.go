@@ -265,7 +265,7 @@ func (m *move) checkStopped(ctx context.Context) error {
 	return nil
 }
 
-// disarm keeps the containers stopped when Docker restarts. Until now, a reboot would bring the project back by itself.
+// disarm keeps the containers stopped when Docker restarts. Before this step, a reboot would start the project again.
 func (m *move) disarm(ctx context.Context) error {
 	armed := slices.DeleteFunc(slices.Clone(m.record.Containers), func(c original) bool { return c.Restart == "no" })
 	lasting := context.WithoutCancel(ctx)
